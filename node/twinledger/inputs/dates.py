@@ -62,6 +62,10 @@ _TIME: Final = lazy_pattern(
     rf"(?i){_WEEKDAY}({_DATE}|(?:{_MONTH_OF_YEAR})$)(?:(?:[T_:-]|,? +(?:at |um |à |[-@] )?)"
     r"(\d\d?(?::.+|h\d\d)))?"
 )
+_PLAIN_TIME: Final = lazy_pattern(
+    r"(?a)(\d\d?[-/.]\d\d?[-/.](?:\d{4}|\d\d)|\d{4}[-/.]\d\d?[-/.]\d\d?) (\d\d?:[ -~]{1,40})"
+)
+"""The commonest cases of `_TIME`, which this matches faster."""
 _RESPELLINGS: Final = [
     (lazy_pattern(f"(?i){pattern}"), usual)
     for pattern, usual in (
@@ -115,6 +119,8 @@ def clock_in(text: str) -> str:
 
 
 def _date_and_clock(text: str) -> re.Match[str] | None:
+    if match := _PLAIN_TIME.fullmatch(text):
+        return match
     if not len("1/1/26") <= len(text) <= _CHARACTERS_MAX or not _YEAR_OR_DAY.search(text):
         return None
     if text.lstrip("-").replace(".", "", 1).isdigit():
@@ -223,6 +229,8 @@ def patterned_time(text: str, pattern: str) -> Time:
     as 13:00. The hour 24 ends its day.
     """
     shape, runs = _runs_of(pattern)
+    if "24" not in text and max(map(len, runs), default=1) == 1:
+        return Time.of(datetime.strptime(text, pattern))  # noqa: DTZ007 - the zone comes later
     if len(text) > _CHARACTERS_MAX or not (match := shape.fullmatch(text)):
         raise ValueError(text)
     ends_day = False

@@ -63,12 +63,7 @@ def _dates_in(blocks: Iterable[tuple[Sequence[int], Sequence[str]]]) -> dict[str
     dates: dict[str, _Date] = {}
     is_open = True
     for lines, texts in blocks:
-        seen = set()
         for line, text in zip(lines, map(str.strip, texts), strict=True):
-            # The rows of one hour say the same.
-            if (key := (text.partition(":")[0], text[-2:].strip("0123456789"))) in seen:
-                continue
-            seen.add(key)
             if (day := date_in(text)) not in dates and len(dates) < _DATES_MAX:
                 dates[day] = _Date(line, text, _readings(day))
                 is_open = is_open and len(dates[day].days) != 1

@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from enum import Enum
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from twinledger.exchange.tables.time_headers import part_named, words
@@ -97,6 +97,14 @@ def runs_in(headers: Mapping[int, str]) -> list[Run]:
     return []
 
 
+def unnamed_runs(numeric: Sequence[int]) -> list[Run]:
+    """Returns the run that some columns of numbers may be, in a table without a header."""
+    stretches = groupby(enumerate(numeric), lambda it: it[1] - it[0])
+    labels = ({i: [str(n)] for n, (_, i) in enumerate(it, start=1)} for _, it in stretches)
+    runs = filter(None, (_numbered_run("", each) for each in labels))
+    return [it._replace(is_sure=False) for it in runs if it.span is Span.INTERVALS]
+
+
 def _quantity(name: str) -> str:
     return _INTERVAL_WORD.sub("", name).strip(" _-")
 
@@ -158,6 +166,6 @@ def _numbered_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
     if not (step := INTERVAL_MINUTES.get(count)):
         return None
     is_meter = count >= _HALF_HOURS and re.fullmatch(r"(?i)|.*(wh|arh)\W?", name)
-    is_sure = bool(is_meter or _INTERVAL_WORD.search(name))
+    is_sure = bool(is_meter or not (name or first) or _INTERVAL_WORD.search(name))
     starts = range(0, (count + 1) * step, step)
     return Run(_quantity(name), Span.INTERVALS, columns, starts[:-1], starts[1:], is_sure=is_sure)

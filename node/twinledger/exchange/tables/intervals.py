@@ -16,7 +16,7 @@ from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import Refusal
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
 from twinledger.exchange.tables.columns import Columns
-from twinledger.exchange.tables.interval_headers import Run, Span, runs_in
+from twinledger.exchange.tables.interval_headers import Run, Span, runs_in, unnamed_runs
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Row, Table, first_block, quoted
 from twinledger.exchange.tables.time_columns import TimeFinder
@@ -32,6 +32,7 @@ from twinledger.exchange.tables.time_parts import (
 )
 from twinledger.inputs.dates import ORDERS, UnknownOrderError, date_in, looks_like_time, parse_date
 from twinledger.inputs.headers import unit_in
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
@@ -81,17 +82,35 @@ def unfolded(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table
         raise LedgerError(Code.BAD_REQUEST, detail)
     if mapping.intervals == "none" or isinstance(table, LongTable):
         return table, mapping
-    runs = [] if mapping.column or mapping.value_column else runs_in(dict(enumerate(table.header)))
+    runs = [] if mapping.column or mapping.value_column else _runs(table)
     likely = [each for each in runs if mapping.intervals or each.is_plausible]
     if likely:
         model = max(likely, key=lambda it: (it.is_sure, len(it.columns)))
         rows = _Rows(table, mapping, doubts, model)
         if rows.take_dates():
             return rows.unfold([it for it in runs if it.starts == model.starts])
+        if model.span is Span.INTERVALS and ":" in table.header[model.columns[0]]:
+            doubts.add(
+                f"the columns {table.labels(model.columns)} are intervals of a day, but no column"
+                " has plain dates: add --time COL with --time-format, or --intervals none if each"
+                " is a series",
+                "time time_format intervals",
+                answers=[
+                    Answer("the pattern of the dates", {"time_format": "PATTERN"}, "PATTERN"),
+                    Answer("each is a series", {"intervals": "none"}),
+                ],
+            )
     if mapping.intervals:
         detail = f"{table.name} has no dates with intervals in its columns, which --intervals needs"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return table, mapping
+
+
+def _runs(table: Table) -> list[Run]:
+    if any(table.header) or len(table.header) <= DAY_MINUTES // 60:
+        return runs_in(dict(enumerate(table.header)))
+    columns = enumerate(first_block(table).columns)
+    return unnamed_runs([i for i, it in columns if any(numeral_of(written(c)) for c in it[:20])])
 
 
 class _Rows:
@@ -127,7 +146,9 @@ class _Rows:
         else:
             dates = finder.dates()
             self._times = dates if given in ([], dates[:1]) else given
-            if not self._times or not finder.is_day(self._times):
+            has_pattern = "%" in (self._mapping.time_format or "")
+            is_clocks = ":" in table.header[self._model.columns[0]]
+            if not self._times or not (finder.is_day(self._times) or (has_pattern and is_clocks)):
                 return False
         if self._times:
             self._parts = TimeParts(table, self._first, self._times, self._mapping, self._doubts)

@@ -69,8 +69,7 @@ class LocalClocks:
     def ask_for_zone(self, text: str, line: int) -> None:
         """Adds the doubt for a time without a zone."""
         answers = [
-            Answer("local time in a zone such as Europe/Berlin", {"zone": "ZONE"}, "ZONE"),
-            Answer("UTC", {"zone": "UTC"}),
+            Answer("a zone such as Europe/Berlin or UTC", {"zone": "ZONE"}, "ZONE"),
         ]
         advice = "add --zone, such as --zone Europe/Berlin or --zone UTC"
         if stated := self._stated:

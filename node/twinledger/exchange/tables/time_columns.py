@@ -22,12 +22,12 @@ from twinledger.exchange.tables.time_headers import (
 )
 from twinledger.exchange.tables.time_numbers import PLAIN_NUMBER, YEAR, date_format, nearly_all
 from twinledger.exchange.tables.time_parts import (
-    DOTTED_CLOCK,
     MIDNIGHT,
     NO_DATE,
     RANGE_END,
     heading_of,
     parts_named,
+    rare_clock,
 )
 from twinledger.inputs.dates import (
     CLOCK,
@@ -53,6 +53,7 @@ _RANGES: Final = {
     "millisecond": range(1000),
 }
 _SHORT_NUMBER: Final = lazy_pattern(r"-?\d{1,4}([.,]\d+)?")
+_HOUR_WORDS: Final = lazy_pattern(r"^(hours?( ending)?|he|stunden?|uur|timme|godzina)$")
 _ANSWERS_MAX: Final = 8
 
 
@@ -117,9 +118,9 @@ class TimeFinder:
         self.clocks = columns.mostly(is_clock, free)
         if set(dates) <= set(self.clocks):  # times of 1 January 1970
             self.clocks = [it for it in self.clocks if it not in dates]
-        if dates:  # 18.00.00
-            later = [it for it in self._timely if it > dates[0] and not self._says(DATE_WORDS, it)]
-            self.clocks += columns.mostly(DOTTED_CLOCK.fullmatch, later)
+        hourly = [it for it in free if it in self._timely or self._says(_HOUR_WORDS, it)]
+        hourly = [it for it in hourly if it not in dates[:1] and not self._says(DATE_WORDS, it)]
+        self.clocks += columns.mostly(rare_clock, hourly)
         self._dates = [it for it in dates if it not in self.clocks]
         self._formats: dict[int, str] = {}
         self.spare: set[int] = set()
@@ -162,12 +163,20 @@ class TimeFinder:
         """Adds the doubt for a table in which no time was found."""
         labels = self._table.labels(self._free)
         if parts := self._unnamed_parts():
-            option = [f"{self._table.reference(it)}={part}" for it, part in parts.items()]
+            option = [
+                f"{self._table.reference(it)}={part}".removesuffix("=")
+                for it, part in parts.items()
+            ]
             doubts.add(
                 f"the columns {self._table.labels(parts)} may be the parts of a time: if so, add"
                 f" {' '.join(f'--time {argument(it)}' for it in option)}{advice}",
                 "time id",
-                answers=[Answer(f"they are {', '.join(parts.values())}", {"time": option})],
+                answers=[
+                    Answer(
+                        f"they are {', '.join(it or 'clock' for it in parts.values())}",
+                        {"time": option},
+                    )
+                ],
             )
             return
         sentence = f"there is no time column among {labels}: add --time COL with --time-format"
@@ -309,6 +318,8 @@ class TimeFinder:
     def _undated(self) -> list[list[int]]:
         """Returns the columns that only their header or position suggests."""
         times = self._named or self.clocks[:1]
+        if not self._mapping.time_format and len(self._unnamed_parts()) > len(("year", "day")):
+            return []
         if not times and 0 in self._free and not self._unnamed_parts():
             has_format = self._mapping.time_format or not any(self._table.header)
             digits = re.compile(r"-?\d|.*\b\d{4}\b.*\d" if has_format else r"\d{8,}(\.\d+)?$")
@@ -319,7 +330,11 @@ class TimeFinder:
                 times = times if numbers == sorted(numbers) else []  # else they are values
         if not times and not self._unnamed_parts():
             elapsed = [it for it in self._free[:1] if self._says(ELAPSED_WORDS, it)]
-            times = self._columns.mostly(re.compile(r"\d").search, elapsed or self._timely)
+            months = [it for it in self._free[:1] if self._parts[it] in ("month", "day", "period")]
+            months = self._columns.mostly(lambda it: not it.isdigit(), months)
+            times = self._columns.mostly(
+                re.compile(r"\d").search, elapsed or self._timely or months
+            )
             times = [it for it in times if not it or self._says(DATE_WORDS, it)]
         dates = [it for it in times if self._says(DATE_WORDS, it)]
         if len(dates) == 1 and (len(times) > 1 or self.is_day(dates)):
@@ -329,6 +344,10 @@ class TimeFinder:
     def _with_clocks(self, date: list[int]) -> list[list[int]]:
         """The time of day must not be taken for a series, or all samples would be at midnight."""
         clocks = self._clocks_for(date)
+        midnight = MIDNIGHT.search("".join(self._columns.cells(date[0])[:1]))
+        if midnight and midnight["utc"]:  # a whole time, unless the rows share it
+            is_time = [it for it in clocks if it in self._named or self._parts[it]]
+            return [[*date, *is_time[:1]] if self._repeats(date) else date]
         if len(clocks) > 1 and self.spare.intersection(self._dates) and date[-1] + 1 in clocks:
             self.spare.update(clocks)  # each date has its own
             clocks = [date[-1] + 1]
@@ -351,6 +370,7 @@ class TimeFinder:
         ]
         hours = [it for it in hours if repeats or it == date[-1] + 1]
         periods = [it for it in others if self._parts[it] == "period" or it in self._timely]
+        periods += [it for it in others if words(self._table.header[it]).startswith("minute")]
         periods = [
             it for it in periods if repeats and (self._rises(date, it) or self._is_period(it))
         ]
@@ -429,11 +449,16 @@ class TimeFinder:
         date = fitting("doy", "month", "day")
         steps = {len(set(self._columns.cells(it))) for it in list(date)[::2]}
         date = date if len(steps) == 1 else fitting("month", "day")
-        date = date or (fitting("month") if "day" not in self._parts.values() else {})
+        date = date or fitting("month")
+        if following and self._parts[following[0]] == "day":
+            date = {}
         parts = {years[0]: "year"} | (date or fitting("doy"))
         clock = ("hour", "minute", "second")
         for index, part in zip(following[len(parts) - 1 :], clock, strict=False):
             if len(parts) == 1 or not self._repeats(list(parts)):
+                break
+            if index in self.clocks:
+                parts[index] = ""
                 break
             parts[index] = part if part != "hour" or self._fits(index, part) else "hhmm"
             if parts[index] == "hhmm":

@@ -38,9 +38,9 @@ _PARTS: Final = {
     name: part
     for part, names in {
         "year": "year yr yyyy yy jahr jjjj annee an ano anno jaar ar rok yil vuosi год 年",
-        "month": "month mon mo mnth monat mois mes mese maand manad maned miesiac mesic ay kk"
+        "month": "m month mon mo mnth monat mois mes mese maand manad maned miesiac mesic ay kk"
         " kuukausi месяц 月",
-        "day": "day dy dd da dayofmonth tag jour dia giorno dag dzien den gun pv paiva день 日",
+        "day": "d day dy dd da dayofmonth tag jour dia giorno dag dzien den gun pv paiva день 日",
         "doy": "doy dayofyear jday julianday yday ddd",
         "hour": "hour hr hh hh24 he hourending hourbeginning hourofday stunde heure hora ora uur"
         " timme godzina godz hodina saat tunti час 時 时",

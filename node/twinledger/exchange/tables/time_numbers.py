@@ -34,6 +34,8 @@ _UNITS: Final = lazy_pattern(
     r"\b(?:(?P<s>s|secs?|seconds?|sek\w*)|(?P<ms>ms|msec|millis\w*)|(?P<us>us|μs|micros\w*)"
     r"|(?P<ns>ns|nanos\w*)|(?P<min>mins?|minute[sn]?)|(?P<h>h|hrs?|hours?)|(?P<d>d|days))\b"
 )
+_EXPONENT: Final = lazy_pattern(r"1\.[0-9]{7,20}[eE]\+?[01]?[0-9]")
+"""With fewer digits, a spreadsheet has rounded the time away."""
 _HOURS_MIN: Final = 4
 _MONTHS: Final = 12
 _EPOCH_SECONDS: Final = range(10**9, 2**31)
@@ -61,6 +63,7 @@ def time_unit_in(header: str) -> str | None:
 
 def date_format(header: str, cells: Collection[str]) -> str | None:
     """Returns the value of --time-format for a column of numbers, if only one is plausible."""
+    cells = [f"{Decimal(it):f}" if _EXPONENT.fullmatch(it) else it for it in cells]
     numbers = list(filter(PLAIN_NUMBER.fullmatch, cells))
     if 2 * len(numbers) <= len(cells):
         return None

@@ -2,10 +2,10 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
-from typing import Any, Final
+from typing import Final
 
 from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables.cells import written
@@ -35,7 +35,9 @@ from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
 from twinledger.ledger.patterns import lazy_pattern
 
 CALENDAR_PARTS: Final = ("year", "month", "day", "doy")
-MIDNIGHT: Final = lazy_pattern(r"(?i)[T ]+(00?:00(:00(\.0+)?)?|12:00(:00)? ?am)$")
+MIDNIGHT: Final = lazy_pattern(
+    r"(?i)[T ]+(00?:00(:00(\.0+)?)?|12:00(:00)? ?am)(?P<utc>Z| ?\+00(:?00)?)?$"
+)
 """What a program adds to a date that has no time of day."""
 ODD_DAY: Final = lazy_pattern(r"(.+) (\S+) \(minute (\d{1,4}) of (2[35]) hours\)")
 """A date and a clock on a day that has values for 23 or 25 hours. See `on_odd_day`."""
@@ -43,7 +45,6 @@ NEXT_DAY: Final = " on the next day"
 RANGE_END: Final = lazy_pattern(
     r"(?i)(:\d\d(?: ?[ap]m)?(?: \(\w+\))?)(?: ?[-\u2013/~] ?| to | bis )(?:\S+[ T])?\d\d?:\d\d.*"
 )
-DOTTED_CLOCK: Final = lazy_pattern(r"(\d\d?)\.(\d\d)\.(\d\d)")
 NO_DATE: Final = lazy_pattern(r"^(1899-12-3[01]|1900-01-01|1970-01-01)[T ]")
 """What a program adds to a time of day that has no date."""
 
@@ -57,6 +58,17 @@ _CLOCK_NUMBERS: Final = {
     "hh.mm": "clock times (1.30 is 01:30)",
     "fraction": "fractions of a day",
 } | {f"{it}min": f"periods of {it} minutes (1 starts at 00:00)" for it in (5, 10, 15, 30, 60)}
+_RARE_CLOCKS: Final = [
+    (lazy_pattern(f"(?i){pattern}"), usual)
+    for pattern, usual in (
+        (r"(\d\d?)\.(\d\d)\.(\d\d)", r"\1:\2:\3"),
+        (r"(\d\d)(\d\d) ?(utc|gmt|z)", r"\1:\2 \3"),
+        (r"(\d\d?) ?([ap]m|uhr)", r"\1:00 \2"),
+        (r"(\d\d?)\s?[-\u2013]\s?(\d\d?)", r"\1:00 - \2:00"),
+        (r"he? ?(\d\d?)", r"\1:00"),
+    )
+]
+_NUMBER_AFTER_DATE: Final = lazy_pattern(r"(\d+[-/.]\w+[-/.]\d+) +(\d\d?\.\d\d|\d{1,4})")
 _PARTS: Final = (*CALENDAR_PARTS, *_CLOCK_NUMBERS)
 _COUNTS: Final = {"s": "seconds", "ms": "milliseconds", "us": "microseconds", "ns": "nanoseconds"}
 _CELLS_EXAMINED: Final = 200
@@ -85,6 +97,11 @@ def parts_named(table: Table, indexes: Sequence[int]) -> dict[int, str]:
         parts[index] = part if part != "mm" else "minute" if has_hour else "month"
         has_hour |= part == "hour"
     return parts
+
+
+def rare_clock(cell: str) -> str:
+    """Returns the usual form of a time of day such as 18.00.00 or 6 PM; empty for other cells."""
+    return next((it.expand(to) for form, to in _RARE_CLOCKS if (it := form.fullmatch(cell))), "")
 
 
 def on_odd_day(clock: str, minute: int, hours: int) -> str:
@@ -122,6 +139,7 @@ class TimeParts:
         self._odd_days: dict[str, list[int]] = {}
         self._step_minutes = 0
         self._has_ranges = False
+        self._after_date = ""
         self._has_only_zone = [part_named(table.header[it]) for it in columns[1:]] == ["zone"]
         cells = {
             it: list(filter(None, map(written, first.columns[it][:_CELLS_EXAMINED])))
@@ -135,6 +153,8 @@ class TimeParts:
         if not self._is_verbatim:
             self._examine_dates(cells)
             self._examine_clocks(cells)
+        elif not self.clock_columns:
+            self._date_format = self.format
 
     @property
     def has_numbers(self) -> bool:
@@ -161,21 +181,22 @@ class TimeParts:
         else:
             cells = block.columns[self._columns[0]]
             texts = cells if self._table.separator else list(map(written, cells))
+        if self._after_date:
+            return list(map(self._with_clock, texts))
         return [RANGE_END.sub(r"\1", each[:200]) for each in texts] if self._has_ranges else texts
 
     def dates(self, block: Block) -> list[str]:
         """Returns the date of each row."""
-        rows = list(_cells(block, self.date_columns))
-        dates = {each: self._date(list(map(written, each))) for each in set(rows)}
-        return list(map(dates.__getitem__, rows))
+        return _spelled(block, self.date_columns, self._date)
 
     def dates_and_clocks(self, block: Block) -> tuple[list[str], list[str]]:
         """Returns the date and the time of day of each row."""
-        dates, rows = self.dates(block), list(_cells(block, self.clock_columns))
-        spelled = {each: self._clock(list(map(written, each))) for each in set(rows)}
-        clocks = list(map(spelled.__getitem__, rows))
+        dates, clocks = self.dates(block), _spelled(block, self.clock_columns, self._clock)
         for index, day in enumerate(dates if self._odd_days else ()):
-            numbers, cell = self._odd_days.get(day), written(rows[index][0])
+            numbers, cell = (
+                self._odd_days.get(day),
+                written(block.columns[self.clock_columns[0]][index]),
+            )
             if numbers and cell.isdecimal() and len(cell) <= len("300"):
                 is_end = self._parts[self.clock_columns[0]] == "hour"
                 minute = (numbers.index(int(cell)) + is_end) * self._step_minutes
@@ -192,6 +213,8 @@ class TimeParts:
             if meaning in _PARTS
         }
         parts = {it: part for it, part in (named | given).items() if part in CALENDAR_PARTS}
+        if set(parts.values()) == {"year", "day"}:
+            parts = {it: "doy" if part == "day" else part for it, part in parts.items()}
         years = [it for it, part in parts.items() if part == "year"]
         if years and (len(parts) > 1 or nearly_all(YEAR.fullmatch, cells[years[0]])):
             self._parts, self.date_columns, self.format = parts, list(parts), None
@@ -229,7 +252,17 @@ class TimeParts:
             self.remarks.append(f"{self._table.label(index)} has {_CLOCK_NUMBERS[part]}")
             if part == "hour" or part.endswith("min"):
                 self._find_odd_days(index, part)
-        elif _are_ranges(cells[index]):
+        elif "%" not in (self.format or ""):
+            self._examine_texts(cells[index])
+
+    def _examine_texts(self, cells: list[str]) -> None:
+        if nearly_all(_NUMBER_AFTER_DATE.fullmatch, cells):
+            numbers = {it.split()[-1] for it in cells if _NUMBER_AFTER_DATE.fullmatch(it)}
+            meaning, *others = clock_meanings("", numbers)
+            if not others:
+                self._after_date = meaning
+                self.remarks.append(f"the dates are followed by {_CLOCK_NUMBERS[meaning]}")
+        elif _are_ranges([rare_clock(it) or it for it in cells]):
             self._has_ranges = True
             self.remarks.append("each sample stands at the start of its interval")
 
@@ -275,6 +308,14 @@ class TimeParts:
         elif any(bits >> 24 for bits in days.values()):
             self.remarks.append("each sample stands at the end of its hour (1 is 01:00)")
 
+    def _with_clock(self, text: str) -> str:
+        if not (match := _NUMBER_AFTER_DATE.fullmatch(text.strip())):
+            return text
+        try:
+            return f"{match[1]} {_clock_text(int(seconds_of(match[2], self._after_date)))}"
+        except ValueError:
+            return f"{text}?"
+
     def _date(self, cells: list[str]) -> str:
         try:
             if self.date_columns[0] in self._parts:
@@ -283,7 +324,7 @@ class TimeParts:
             if self._date_format == "excel":
                 time = spreadsheet_time(number_in(cells[0]))
             elif self._date_format:
-                time = patterned_time(MIDNIGHT.sub("", cells[0][:200]), self._date_format)
+                time = patterned_time(cells[0], self._date_format)
             else:
                 return cells[0] if self._has_only_zone else MIDNIGHT.sub("", cells[0][:200])
             return (WALL_EPOCH + time.clock_us * MICROSECOND).date().isoformat()
@@ -292,7 +333,7 @@ class TimeParts:
 
     def _clock(self, cells: list[str]) -> str:
         """Returns "?" for a missing time of day, which must not pass for midnight."""
-        if self._is_verbatim:
+        if self._is_verbatim or (len(cells) == 1 and ":" in cells[0][:3]):
             return " ".join(cells) or "?"
         parts = [self._parts.get(each, "") for each in self.clock_columns]
         texts = [NO_DATE.sub("", it) for it, part in zip(cells, parts, strict=True) if not part]
@@ -307,18 +348,29 @@ class TimeParts:
             if not is_valid or any(each >= 3600 for each in addends[1:]):  # noqa: PLR2004
                 return f"{' '.join(cells)}?"
             whole = int(seconds)
-            texts.insert(0, f"{whole // 3600:02}:{whole // 60 % 60:02}:{whole % 60:02}")
+            texts.insert(0, _clock_text(whole))
             seconds -= whole
-        elif DOTTED_CLOCK.fullmatch(texts[0]):
-            texts[0] = texts[0].replace(".", ":")
+        else:
+            texts[0] = rare_clock(texts[0]) or texts[0]
         if seconds:
             fraction = f"{seconds:.6f}"[1:] if seconds < 1 else "?"
             texts[0] = re.sub(r"^[\d:]+", lambda it: it[0] + fraction, texts[0])
         return " ".join(texts).strip() or "?"
 
 
-def _cells(block: Block, columns: Sequence[int]) -> Iterator[tuple[Any, ...]]:
-    return zip(*(block.columns[each] for each in columns), strict=True)
+def _clock_text(seconds: int) -> str:
+    return f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}"
+
+
+def _spelled(block: Block, columns: Sequence[int], spell: Callable[[list[str]], str]) -> list[str]:
+    """Spells each row's cells in some columns, and equal ones only once."""
+    if len(columns) == 1:
+        rows = block.columns[columns[0]]
+        texts = {each: spell([written(each)]) for each in set(rows)}
+    else:
+        rows = list(zip(*(block.columns[each] for each in columns), strict=True))
+        texts = {each: spell(list(map(written, each))) for each in set(rows)}
+    return list(map(texts.__getitem__, rows))
 
 
 def _are_ranges(cells: Sequence[str]) -> bool:

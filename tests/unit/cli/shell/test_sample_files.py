@@ -110,8 +110,8 @@ def test_of_several_columns_the_one_named_like_the_series_is_taken() -> None:
 @pytest.mark.parametrize(
     ("content", "words"),
     [
-        ("20270301,1\n", "--time-format %Y%m%d"),
-        ("20270301061500,1\n", "--time-format %Y%m%d%H%M%S"),
+        ("01032027,1\n", "--time-format %d%m%Y"),
+        ("200503010615,1\n", "--time-format %Y%m%d%H%M"),
         ("row,value\n1,73.9\n", "no time column"),
         ("time,value\n2027-03-01,73,9\n", "expected a time, a comma and a value"),
         ("time,tag,value\n2027-03-01,a,1\n2027-03-01,b,2\n", "has 2 series"),

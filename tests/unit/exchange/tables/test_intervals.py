@@ -80,6 +80,13 @@ def test_a_day_may_have_23_or_25_hours(tmp_path, day, cells, first, last):
     assert result.values == list(range(len(set(result.times))))
 
 
+def test_48_numbers_without_a_header_are_asked_about(tmp_path):
+    rows = [[f"2026-03-1{n}", *range(48)] for n in (3, 4)]
+    with refused(Code.FILE_AMBIGUOUS, "--intervals"):
+        reading(tmp_path, *rows)
+    assert len(reading(tmp_path, *rows, intervals="start").series["p value"]) == 96
+
+
 def test_numbered_sensors_are_no_intervals(tmp_path):
     def series(name, time="2026-03-14", **options):
         header = ["Date", *(f"{name}{n}" for n in range(1, 25))]

@@ -91,6 +91,21 @@ def test_numbers_and_names_do_not_look_like_times(text):
     assert not looks_like_time(text)
 
 
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["Time", "2026-03-14 0", "2026-03-14 100"],
+        ["Date;Time", "2026-03-14T00:00:00Z;00:00", "2026-03-14T00:00:00Z;01:00"],
+        ["Date;Hours", "2026-03-14;00 - 01", "2026-03-14;01 - 02"],
+        ["Data;Hora UTC", "2026-03-14;0000 UTC", "2026-03-14;0100 UTC"],
+        ["Date;Hour", "2026-03-14;12 AM", "2026-03-14;1 AM"],
+        ["Date;Minute", "2026-03-14;0", "2026-03-14;60"],
+    ],
+)
+def test_a_rare_time_of_day_is_no_series(tmp_path, lines):
+    assert times(tmp_path, *lines) == ["2026-03-14T00:00", "2026-03-14T01:00"]
+
+
 def test_the_ends_of_ranges_are_no_offsets(tmp_path):
     rows = ("2026-03-14;06:00-07:00", "2026-03-14;07:00-08:00")
     assert times(tmp_path, "Date;Time", *rows) == ["2026-03-14T06:00", "2026-03-14T07:00"]
