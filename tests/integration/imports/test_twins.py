@@ -101,7 +101,7 @@ def test_a_twin_that_does_not_fit_is_refused_with_its_relationships(file, ledger
     ledger.models.add(
         interface(prop("n", "integer"), content("Relationship", "locatedIn"), model_id=model)
     )
-    name = file("Tag,n,Room", "fits,1,misfit", "misfit,1.5,", "=,2,", "a\u200bb,3,")
+    name = file("Tag,n,Room", "fits,1,misfit", "misfit,1.5,", "=,2,", "a\ue000b,3,")
     plan = ledger.imports.plan(name, **REGISTER, model=model)
     assert (plan.new.twins, plan.new.relationships) == (2, 0)
     assert [cause[:14] for cause in sorted(causes(plan.refusals))] == [
@@ -282,7 +282,7 @@ def random_file(kind, chance, prefix):
     """Returns the header, 40 lines with repeats and faults, and the options of a file."""
 
     def twin():
-        return chance.choice([*(f"{prefix}-{n}" for n in range(7)), "", "a\u200bb"])
+        return chance.choice([*(f"{prefix}-{n}" for n in range(7)), "", "a\ue000b"])
 
     def value():
         return chance.choice([*"11111122", "", "#REF!", "1,1"])
