@@ -7,6 +7,6 @@ option that decides. Libraries beyond Python's own are imported only for the fil
 Read in this order: ``records``, ``sources`` (recognizes a file and picks its reader), ``formats``
 (the signatures), ``packages`` (opens zip, tar and gz within limits), ``tables/`` (CSV, spreadsheets
 and Parquet), ``graphs/`` (Azure Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own).
-Then ``questions`` (what a reader asks), ``inquiries`` (finds all of them) with ``foresight``, and
-in ``tables/`` ``first_rows`` (shown beside them) and ``siblings`` (answers within a package).
+Then ``questions`` (what a reader asks), and in ``tables/``: ``inquiries`` (finds all of them) with
+``foresight``, ``first_rows`` (shown beside them) and ``siblings`` (answers within a package).
 """

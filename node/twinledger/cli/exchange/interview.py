@@ -10,9 +10,9 @@ from twinledger.cli.exchange.next_commands import answer_words, import_command
 from twinledger.cli.exchange.stops import row_lines, sharing_a_command, stop_at_questions
 from twinledger.cli.shell.output import spinner
 from twinledger.client import LedgerError
-from twinledger.exchange.inquiries import Reader, Trial, inquire, try_reading
 from twinledger.exchange.questions import Answer, FileAmbiguous, Inquiry, Question, ambiguity
 from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.inquiries import Reader, Trial, inquire, try_reading
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.untrusted import first_few, printable
 

@@ -18,11 +18,11 @@ from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder
 from twinledger.client import ImportPlan, LedgerError
-from twinledger.exchange.foresight import KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
-from twinledger.exchange.inquiries import offered, try_reading
 from twinledger.exchange.questions import Answer, FileAmbiguous, FirstRows, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.foresight import KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
+from twinledger.exchange.tables.inquiries import offered, try_reading
 from twinledger.exchange.tables.mapping import Options
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable

@@ -4,8 +4,8 @@ import re
 from typing import Final
 
 from twinledger.cli.shell.table_options import OF_ONE_SERIES
-from twinledger.exchange.inquiries import Reader, inquire
 from twinledger.exchange.questions import Question, ambiguity
+from twinledger.exchange.tables.inquiries import Reader, inquire
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import argument
 from twinledger.ledger.errors import LedgerError

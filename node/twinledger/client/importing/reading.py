@@ -7,10 +7,10 @@ from functools import partial
 
 from twinledger.client.importing.first_samples import FirstSamples
 from twinledger.client.importing.staging import Staging
-from twinledger.exchange.inquiries import Reader, inquire
 from twinledger.exchange.questions import ambiguity
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.sources import OpenSource, opened_source
+from twinledger.exchange.tables.inquiries import Reader, inquire
 from twinledger.exchange.tables.mapping import Options, SourceWithOptions, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Final
 
-from twinledger.exchange.inquiries import Reader, with_stand_in
 from twinledger.exchange.questions import (
     Answer,
     FileAmbiguous,
@@ -13,6 +12,7 @@ from twinledger.exchange.questions import (
     questions_of,
 )
 from twinledger.exchange.records import Record, Refusal, RelationshipEntry, SampleRun, TwinEntry
+from twinledger.exchange.tables.inquiries import Reader, with_stand_in
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.exchange.tables.table import argument
 from twinledger.ledger.errors import LedgerError
@@ -42,7 +42,8 @@ def _for_all_tables(
     """
     questions, others = questions_of(error), [each for each in readers if each != asking]
     for other in others[:: 1 + len(others) // _TABLES_MAX]:
-        read, options = readers[other], mapping.given()
+        read = readers[other]
+        options: Options = mapping.given()
         own = _beginning(read, options)[1]
         asked = [it.options for each in own for it in each.answers]
         for answer in (each.answers[0] for each in own if each.answers):

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.exchange.foresight import Foresight
 from twinledger.exchange.questions import (
     Answer,
     FileAmbiguous,
@@ -18,6 +17,7 @@ from twinledger.exchange.questions import (
     questions_of,
 )
 from twinledger.exchange.records import Record
+from twinledger.exchange.tables.foresight import Foresight
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.errors import LedgerError
 

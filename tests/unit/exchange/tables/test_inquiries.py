@@ -7,9 +7,9 @@ from functools import partial
 import pytest
 
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.exchange.questions import Answer, Doubts, Question, ambiguity
 from twinledger.exchange.sources import opened_source, read_source
+from twinledger.exchange.tables.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.ledger.errors import LedgerError
 
 A, B, C = (f"2026-03-01 08:{minute}0" for minute in range(3))
