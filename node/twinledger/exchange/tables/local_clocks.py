@@ -69,7 +69,8 @@ class LocalClocks:
     def ask_for_zone(self, text: str, line: int) -> None:
         """Adds the doubt for a time without a zone."""
         answers = [
-            Answer("a zone such as Europe/Berlin or UTC", {"zone": "ZONE"}, "ZONE"),
+            Answer("local time in a zone such as Europe/Berlin", {"zone": "ZONE"}, "ZONE"),
+            Answer("UTC", {"zone": "UTC"}),
         ]
         advice = "add --zone, such as --zone Europe/Berlin or --zone UTC"
         if stated := self._stated:
