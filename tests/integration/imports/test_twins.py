@@ -10,8 +10,9 @@ import pytest
 
 from tests.support.twins.dtdl import content, interface, prop
 from twinledger.client import Code, LedgerError, connect_sync, operations, to_frame
-from twinledger.client.importing import importer, lookups
+from twinledger.client.importing import lookups
 from twinledger.client.reading import twin_requests
+from twinledger.exchange import sources
 from twinledger.exchange.records import Position, TwinEntry
 
 REGISTER = {"id": "Tag", "relate": "locatedIn=Room"}
@@ -206,7 +207,7 @@ def test_another_thing_with_the_same_name_is_not_retired(tmp_path, ledger, monke
     twin = f"namesake-{len(other)}"
     ledger.twins.create(twin, **other)
     entry = TwinEntry(Position("old.zip"), twin, "pump", {"n": 1}, retired=True)
-    monkeypatch.setattr(importer, "read_source", lambda *_: (each for each in [entry]))
+    monkeypatch.setattr(sources, "_read_folder", lambda *_: (each for each in [entry]))
     plan = ledger.imports.plan(tmp_path, on_conflict="skip", skip_refused=True)
     assert not plan.new.total
 

@@ -21,7 +21,7 @@ from twinledger.client import ImportPlan, LedgerError
 from twinledger.exchange.questions import Answer, FileAmbiguous, FirstRows, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.foresight import KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
+from twinledger.exchange.tables.foresight import DROP_BOTH, KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
 from twinledger.exchange.tables.inquiries import offered, try_reading
 from twinledger.exchange.tables.mapping import Options
 from twinledger.ledger.json_form import to_json
@@ -116,7 +116,7 @@ def _about_conflicts(plan: ImportPlan) -> Sequence[Answer | None]:
     if all(each == ["correct"] for each in advice):
         return [SKIP_CONFLICTS, _CORRECT]
     if all("series_column" in each for each in advice):
-        return [SKIP_CONFLICTS, KEEP_BOTH]
+        return [KEEP_BOTH, DROP_BOTH]
     return [SKIP_CONFLICTS]
 
 

@@ -23,7 +23,8 @@ def all_questions(read: Reader, mapping: TableMapping, error: LedgerError) -> st
 def _with_own_advice(question: Question) -> Question:
     advice = question.text.removeprefix(question.problem)
     named = {each.replace("-", "_") for each in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
-    if named <= _KNOWN | {"text"}:
+    # Their --text takes no column.
+    if named <= _KNOWN | {"text"} and not re.search(r"--text (?!or |reads )", advice):
         return question
     answers = [
         " ".join(_typed(*it) for it in TableMapping.of(each.options).given().items())

@@ -32,7 +32,11 @@ class FirstSamples:
         except (LedgerError, OverflowError, ValueError):  # the plan refuses this sample
             return
         values = ", ".join(value_label(each, 20) for each in run.values[:_VALUES])
-        self._series[run.twin, run.series] = printable(run.unit, 20) or "-", time, values
+        self._series[run.twin, run.series] = (
+            printable(run.unit.strip("[]"), 20) or "-",
+            time,
+            values,
+        )
 
     def notes(self) -> Iterator[Note]:
         """Yields a table, unless the plan's example of a row says as much."""

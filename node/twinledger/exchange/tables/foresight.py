@@ -17,7 +17,12 @@ from twinledger.exchange.records import (
 from twinledger.exchange.tables.table import listed, quoted
 
 SKIP_REFUSED: Final = Answer("leave out what is refused, and list it", {"skip_refused": True})
-SKIP_CONFLICTS: Final = Answer("leave out what conflicts, and list it", {"on_conflict": "skip"})
+SKIP_CONFLICTS: Final = Answer(
+    "leave out every value that conflicts, and list it", {"on_conflict": "skip"}
+)
+DROP_BOTH: Final = Answer(
+    "record neither reading of such a time, and list both", {"on_conflict": "skip"}
+)
 KEEP_BOTH: Final = Answer("one sensor took both readings, so record both", {"on_conflict": "write"})
 _WORDS_MAX: Final = 6
 _COMPARED_MAX: Final = 300_000
@@ -86,10 +91,10 @@ class Foresight:
                 yield _question(self._first_word, text, Answer(label, {"gap": (*self._words,)}))
         if self._conflict and knows_times and options.get("on_conflict", "stop") == "stop":
             position, series = self._conflict
-            problem = f"{quoted(series)} has a second value for one time"
-            advice = "check the zone, name a column of sensors with --series-column, or add"
+            problem = f"{quoted(series)} has a second value for one time (is the zone right?)"
+            advice = "name a column of sensors with --series-column, or add"
             text = f"{problem}: {advice} --on-conflict"
-            yield _question(position, text, SKIP_CONFLICTS, KEEP_BOTH)
+            yield _question(position, text, KEEP_BOTH, DROP_BOTH)
 
 
 def _gap_mark(refusal: Refusal) -> str:

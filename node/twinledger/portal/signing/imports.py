@@ -6,6 +6,7 @@ No option of a user names a file of this machine.
 """
 
 import asyncio
+import copy
 import io
 import tempfile
 from collections.abc import AsyncIterator, Iterator
@@ -203,7 +204,7 @@ def _obstacle(plan: ImportPlan) -> LedgerError | None:
     try:
         plan.check()
     except LedgerError as error:
-        return LedgerError(error.code, error.detail)  # its traceback would keep the data
+        return copy.copy(error)  # its traceback would keep the data
     return None
 
 

@@ -116,4 +116,4 @@ def test_a_command_for_one_series_names_all_questions_and_only_its_own_options()
     with pytest.raises(LedgerError, match="qualit") as error:
         SampleSource("t", TABLES["qualities"][0].encode()).usual()
     assert "--good" in error.value.detail
-    assert "--ignore" not in error.value.detail
+    assert "--text" not in error.value.detail

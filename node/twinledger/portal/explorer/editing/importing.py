@@ -280,6 +280,8 @@ def _formats() -> str:
 
 def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
+    if error.code is Code.IMPORT_CONFLICT and error.next_step != LedgerError(error.code).next_step:
+        step = in_words(error.next_step)
     if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
         error = LedgerError(error.code, "this file needs the extra exchange")
     elements.alarm(in_words(error.message), f"{step} ({error.code})")
