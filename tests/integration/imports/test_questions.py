@@ -85,7 +85,7 @@ def test_a_terminal_is_asked_and_each_file_keeps_its_answers(file, layout):
     streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
     with subprocess.Popen([*program, "--devnet", layout.path], **streams) as process:
         os.close(theirs)
-        os.write(ours, b"Mars\nAsia/Tokyo\n1\ny\n\x04")
+        os.write(ours, b"1\nMars\n1\nAsia/Tokyo\n1\ny\n\x04")
         output = b""
         with suppress(OSError), os.fdopen(ours, "rb", buffering=0) as terminal:
             while part := terminal.read(4096):

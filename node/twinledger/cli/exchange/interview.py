@@ -93,7 +93,10 @@ def _trial(read: Reader, options: Options) -> Trial:
 
 
 def _ask(question: Question) -> Answer:
-    click.echo("\n" + printable(str(question._replace(text=question.problem))))
+    # The advice is worth reading only if it names options that no answer has.
+    is_covered = {*question.options} <= {key for each in question.answers for key in each.options}
+    short = question._replace(text=question.problem)
+    click.echo("\n" + printable(str(short if is_covered else question)))
     answer, *others = answers = question.answers
     if others or not answer.blank:
         for number, each in enumerate(answers, 1):
@@ -109,4 +112,7 @@ def _ask(question: Question) -> Answer:
     text = ""
     while answer.blank and not text:
         text = click.prompt(f"{printable(answer.label)} ({answer_words(answer)})").strip()
+        if text.startswith("--"):
+            click.echo("Type only the value. For other options, press Ctrl-C and run it with them.")
+            text = ""
     return answer.filled(text)

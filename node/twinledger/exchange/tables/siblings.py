@@ -57,11 +57,19 @@ def _for_all_tables(
                 for each in question.answers
                 if each.options in asked or _beginning(read, _with(each, options)) == before
             )
-            if not harmless:
+            if not harmless or any(it.blank and it not in harmless for it in question.answers):
                 return _one_at_a_time(question, other, [asking, *others])
             questions[index] = question._replace(answers=harmless)
-    error.questions = questions
+    # The answer that was removed may be the true one for this table.
+    error.questions = [
+        it if it == whole else it._replace(answers=(*it.answers, _only(asking)))
+        for it, whole in zip(questions, questions_of(error), strict=True)
+    ]
     return error
+
+
+def _only(table: str) -> Answer:
+    return Answer(f"only {table} for now", {"table": [table]})
 
 
 def _with(answer: Answer, options: Options) -> Options:
@@ -79,6 +87,6 @@ def _beginning(read: Reader, options: Options) -> tuple[list[object], list[Quest
 
 def _one_at_a_time(question: Question, other: str, tables: list[str]) -> FileAmbiguous:
     problem = f"{question.problem}, and the answer would also change {argument(other)}"
-    answers = [Answer(f"only {it} for now", {"table": [it]}) for it in tables[:_TABLES_MAX]]
+    answers = map(_only, tables[:_TABLES_MAX])
     text = f"{problem}: import each on its own with --table NAME"
     return ambiguity([Question(question.file, text, ("table",), tuple(answers))])

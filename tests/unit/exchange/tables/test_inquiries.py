@@ -84,8 +84,11 @@ def test_an_answer_that_would_change_another_table_of_a_folder_is_not_offered(tm
     (tmp_path / "a.csv").write_text("Time,a\n1/2/2026 08:00,1\n")
     (tmp_path / "b.csv").write_text("Time (UTC),b\n1/13/2026 08:00,1\n")
     (order,) = inquire(read, KNOWN).questions
-    assert [each.options for each in order.answers] == [{"time_format": "mdy"}]
-    assert inquire(read, {"twin": "pump"}).questions[-1].options == ("table",)
+    assert [each.options for each in order.answers] == [
+        {"time_format": "mdy"},
+        {"table": ["a.csv"]},
+    ]
+    assert inquire(read, {"twin": "pump"}).questions[0].options == ("table",)
 
 
 def test_endless_questions_end():

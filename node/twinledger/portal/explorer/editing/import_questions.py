@@ -1,6 +1,6 @@
 """An import's questions as a part of its form, beside the first rows of the file."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.exchange.questions import Answer, FirstRows, Inquiry, Question
@@ -10,6 +10,7 @@ from twinledger.portal.explorer.editing.import_options import OPTIONS, add_field
 from twinledger.portal.explorer.elements import Tag
 
 _COLUMNS_MAX: Final = 40
+_OF_THE_TABLE: Final = frozenset({"table", "sheet", "header_row", "separator", "id"})
 _QUESTIONS_MAX: Final = 50
 
 
@@ -34,15 +35,19 @@ def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[s
     return drawn
 
 
-def chosen(questions: Sequence[Question], texts: forms.Fields) -> Iterator[Answer]:
-    """Yields the answers that a submitted form has, apart from those in the options' own fields."""
+def chosen(questions: Sequence[Question], texts: forms.Fields) -> list[Answer]:
+    """Returns the answers that a submitted form has, but not those in the options' own fields."""
+    given: list[Answer] = []
     for number, question in enumerate(questions):
         for index, answer in enumerate(question.answers):
             text = texts.get(f"blank-{number}-{index}", "").strip()
             choice = texts.get(f"answer-{number}", str(index) if text else None)
             if choice == str(index) and (text or not answer.blank):
-                yield answer.filled(text)
+                given.append(answer.filled(text))
+                if index and not _OF_THE_TABLE.isdisjoint(answer.options):
+                    return given  # the further questions were about another table
                 break
+    return given
 
 
 def _typed_options(question: Question) -> Sequence[str]:
@@ -53,14 +58,17 @@ def _typed_options(question: Question) -> Sequence[str]:
 
 
 def _add_answers(question: Question, number: int) -> None:
+    if all(each.is_mere_blank for each in question.answers):
+        return
     for index, answer in enumerate(question.answers):
-        if answer.is_mere_blank:
-            continue
         with Tag("label", "tick"):
-            is_set = answer.is_safe and not index and not number
+            # An answer that is set in advance could override what the user types into a field.
+            is_set = not index and answer.is_mere_blank
             Tag("input", type="radio", name=f"answer-{number}", value=index, defaultChecked=is_set)
-            elements.text(in_words(answer.label))
-        if answer.blank:
+            elements.text(
+                in_words(answer.label) + " (recommended)" * (answer.is_safe and not index)
+            )
+        if answer.blank and not answer.is_mere_blank:
             elements.field(answer.blank.capitalize(), f"blank-{number}-{index}", autocomplete="off")
 
 

@@ -2,10 +2,11 @@
 
 import logging
 import time
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from importlib.util import find_spec
+from itertools import groupby
 from typing import Final
 
 from nicegui import ui
@@ -213,7 +214,7 @@ class _ImportPage:
         advised = [it for each in (*causes, *plan.notes) for it in advised_options(each)]
         self._draw_options(texts, [*advised, *deciding])
         with self._outcome, elements.card("The plan", classes="stack"):
-            _lines(str(plan).splitlines())
+            _lines(str(plan).splitlines(), {it for it in plan.notes if it.startswith("  ")})
             if obstacle:
                 _problem(obstacle)
             elif not plan.new.total:
@@ -287,10 +288,13 @@ def _problem(error: LedgerError) -> None:
     elements.alarm(in_words(error.message), f"{step} ({error.code})")
 
 
-def _lines(lines: list[str]) -> None:
+def _lines(lines: list[str], aligned: Collection[str] = ()) -> None:
+    """Adds lines of text. Those that are aligned as a table scroll instead of wrapping."""
     with elements.line(classes="plan"):
-        for each in lines[:_LINES_MAX]:
-            elements.line(in_words(each))
+        for is_table, part in groupby(lines[:_LINES_MAX], aligned.__contains__):
+            with Tag("div", "first-rows", tabindex=0) if is_table else nullcontext():
+                for each in part:
+                    elements.line(each if is_table else in_words(each))
         if rest := lines[_LINES_MAX:]:
             with Tag("details"):
                 Tag("summary", text=plural(len(rest), "more line"))
