@@ -82,7 +82,7 @@ def test_an_import_offers_the_files_columns_and_the_browsers_zone(mirror, tab: P
     file = {"name": "a.csv", "mimeType": "text/csv", "buffer": table}
     tab.get_by_label("File", exact=True).set_input_files(file)
     press(tab, "Show the plan")
-    expect(tab.locator(".inquiry").get_by_role("group")).to_have_count(3)
+    expect(tab.locator(".inquiry").get_by_role("group")).to_have_count(2)
     zone = tab.evaluate("Intl.DateTimeFormat().resolvedOptions().timeZone")
     expect(tab.get_by_label("Time zone", exact=True)).to_have_value(zone)
     tab.get_by_label("Column of twins", exact=True).select_option("id")

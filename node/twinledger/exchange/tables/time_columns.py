@@ -191,7 +191,18 @@ class TimeFinder:
             sentence += ", or --start TIME and --step LENGTH if the rows are evenly spaced"
             answers = [Answer("the time of the first row", {"start": "TIME"}, "TIME")]
         options = "time time_format id" + " start step" * bool(answers)
-        doubts.add(sentence + advice, options, answers=answers)
+        doubts.add(sentence + advice, options, answers=answers or self._as_register(advice))
+
+    def _as_register(self, advice: str) -> list[Answer]:
+        """Returns an answer for each of the first columns whose cells could name twins."""
+        if not advice or self._mapping.given().keys() & {"twin", "twin_column", "tags", "zone"}:
+            return []
+        cells = {self._table.reference(it): self._columns.cells(it) for it in [*self._free][:4]}
+        return [
+            Answer(f"each row is a twin, whose name is in the column {name}", {"id": name})
+            for name, texts in cells.items()
+            if texts and len(texts) == len({*texts})
+        ]
 
     def _says(self, pattern: re.Pattern[str], index: int) -> bool:
         return bool(pattern.search(words(self._table.header[index])))

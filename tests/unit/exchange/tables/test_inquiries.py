@@ -33,6 +33,7 @@ TABLES = {
     "a broken row": (f"time,a\n{A},1\n{B},2,3\n{C},4\n", KNOWN),
     "one time twice": (f"time,a\n{A},1\n{A},2\n{B},3\n", KNOWN),
     "several targets": ("Tag,Feeds\nx,a; b\n", {"id": "Tag", "relate": "feeds=Feeds"}),
+    "a register": ("Tag,Type,Zip\nx,Fan,01067\ny,Fan,01067\n", {}),
     "a register's codes": ("Tag,Zip\nx,01067\n", {"id": "Tag"}),
 }
 BLANKS = {"ZONE": "Europe/Berlin", "NAME": "other", "": ""}
