@@ -41,8 +41,8 @@ from twinledger.client.plans.consequences.rule_rights import MissingRight as Mis
 from twinledger.client.plans.consequences.rule_rights import RuleRights as RuleRights
 from twinledger.client.plans.plan import WritePlan as WritePlan
 from twinledger.client.predictions import InputSamples as InputSamples
+from twinledger.client.proofs import FileQuestion as FileQuestion
 from twinledger.client.proofs import Proof as Proof
-from twinledger.client.proofs import Question as Question
 from twinledger.client.proofs import TrustedHead as TrustedHead
 from twinledger.client.records.access import AccessDecision as AccessDecision
 from twinledger.client.records.access import Explanation as Explanation
@@ -104,6 +104,8 @@ from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
 from twinledger.exchange.archive.manifest import LeftOut as LeftOut
 from twinledger.exchange.questions import FileAmbiguous as FileAmbiguous
+from twinledger.exchange.questions import FileAnswer as FileAnswer
+from twinledger.exchange.questions import FileQuestion as FileQuestion
 from twinledger.inputs.findings import Finding as Finding
 from twinledger.inputs.findings import Weight as Weight
 from twinledger.ledger.canonical import Timestamp as Timestamp

@@ -18,7 +18,7 @@ _ADDED_UP: Final = frozenset(
 """An answer adds to the values of these options, and replaces those of the others."""
 
 
-class Answer(NamedTuple):
+class FileAnswer(NamedTuple):
     """One way to decide a question.
 
     Attributes:
@@ -38,7 +38,7 @@ class Answer(NamedTuple):
         """Whether all it says is which option the user must give."""
         return [*self.options.values()] == [self.blank]
 
-    def filled(self, text: str) -> "Answer":
+    def filled(self, text: str) -> "FileAnswer":
         """Returns this answer with a text in place of its blank."""
 
         def fill(value: object) -> object:
@@ -64,13 +64,17 @@ class Answer(NamedTuple):
         return self._asdict()
 
 
+Answer = FileAnswer
+"""Its name among the readers. In the SDK, another class is called Answer."""
+
+
 def _values(value: object) -> Sequence[object]:
     if isinstance(value, Mapping):
         return [f"{left}={right}" for left, right in value.items()]
     return value if isinstance(value, list | tuple) else [value]
 
 
-class Question(NamedTuple):
+class FileQuestion(NamedTuple):
     """Something about a file that its user must decide.
 
     Attributes:
@@ -84,7 +88,7 @@ class Question(NamedTuple):
     file: str
     text: str
     options: tuple[str, ...] = ()
-    answers: tuple[Answer, ...] = ()
+    answers: tuple[FileAnswer, ...] = ()
 
     @property
     def problem(self) -> str:
@@ -92,7 +96,7 @@ class Question(NamedTuple):
         match = re.match(r"((?:line \d+: )?+.+?): (?:(?!: ).)*--[a-z]", self.text)
         return match[1] if match else self.text
 
-    def depends_on(self, answers: Iterable[Answer]) -> bool:
+    def depends_on(self, answers: Iterable[FileAnswer]) -> bool:
         """Returns whether the answers to other questions may have decided or changed this one."""
         return any((each.options.keys() - _ADDED_UP) & {*self.options} for each in answers)
 
@@ -131,9 +135,9 @@ class Inquiry(NamedTuple):
         is_table: False if it is known that the options for tables do not change its reading.
     """
 
-    questions: Sequence[Question] = ()
+    questions: Sequence[FileQuestion] = ()
     first_rows: FirstRows | None = None
-    solutions: Sequence[Sequence[Answer]] = ()
+    solutions: Sequence[Sequence[FileAnswer]] = ()
     is_table: bool = True
 
     @property
@@ -149,12 +153,12 @@ class FileAmbiguous(LedgerError):  # noqa: N818 - named like its code
         questions: The questions about all files, each with `file`, `text`, `options` and `answers`.
     """
 
-    questions: Sequence[Question] = ()
+    questions: Sequence[FileQuestion] = ()
     first_rows: FirstRows | None = None
     inquiries: Sequence[Inquiry] = ()
 
 
-def ambiguity(questions: Sequence[Question]) -> FileAmbiguous:
+def ambiguity(questions: Sequence[FileQuestion]) -> FileAmbiguous:
     """Returns the error that states some questions."""
     named = questions[: 1 + _NAMED_MAX]
     lines = [
@@ -170,16 +174,18 @@ def ambiguity(questions: Sequence[Question]) -> FileAmbiguous:
     return error
 
 
-def questions_of(error: LedgerError) -> list[Question]:
+def questions_of(error: LedgerError) -> list[FileQuestion]:
     """Returns the questions of a reader's error. Any other error is one without answers."""
     if isinstance(error, FileAmbiguous):
         return [*_joined(error.questions)][:QUESTIONS_MAX]
-    return [Question("", printable(error.detail), tuple(error.fields.get("options", "").split()))]
+    return [
+        FileQuestion("", printable(error.detail), tuple(error.fields.get("options", "").split()))
+    ]
 
 
-def _joined(questions: Sequence[Question]) -> Iterator[Question]:
+def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
     """Makes one question of many that ask the same about different columns."""
-    kinds = defaultdict[object, list[Question]](list)
+    kinds = defaultdict[object, list[FileQuestion]](list)
     for index, each in enumerate(questions):
         form = [
             (it.is_safe, [key if key in _ADDED_UP else (key, v) for key, v in it.options.items()])
@@ -209,7 +215,7 @@ class Doubts:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._questions: dict[object, Question] = {}
+        self._questions: dict[object, FileQuestion] = {}
 
     def add(
         self,
@@ -218,14 +224,14 @@ class Doubts:
         *,
         topic: object = None,
         line: int = 0,
-        answers: Sequence[Answer] = (),
+        answers: Sequence[FileAnswer] = (),
     ) -> None:
         """Adds a doubt with the options that decide it, unless there is one on this topic.
 
         The first of `answers` is the likeliest.
         """
         text = f"line {line}: {sentence}" if line else sentence
-        question = Question(self._name, text, tuple(options.split()), tuple(answers))
+        question = FileQuestion(self._name, text, tuple(options.split()), tuple(answers))
         self._questions.setdefault(topic or sentence, question)
 
     def stop_if_any(self) -> None:

@@ -10,7 +10,7 @@ from twinledger.cli.exchange.next_commands import answer_words, import_command
 from twinledger.cli.exchange.stops import row_lines, sharing_a_command, stop_at_questions
 from twinledger.cli.shell.output import spinner
 from twinledger.client import LedgerError
-from twinledger.exchange.questions import Answer, FileAmbiguous, Inquiry, Question, ambiguity
+from twinledger.exchange.questions import Answer, FileAmbiguous, FileQuestion, Inquiry, ambiguity
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.inquiries import Reader, Trial, inquire, try_reading
 from twinledger.exchange.tables.mapping import Options, TableMapping
@@ -92,7 +92,7 @@ def _trial(read: Reader, options: Options) -> Trial:
         return try_reading(read, options)
 
 
-def _ask(question: Question) -> Answer:
+def _ask(question: FileQuestion) -> Answer:
     # The advice is worth reading only if it names options that no answer has.
     is_covered = {*question.options} <= {key for each in question.answers for key in each.options}
     short = question._replace(text=question.problem)

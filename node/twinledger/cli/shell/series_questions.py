@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from twinledger.cli.shell.table_options import OF_ONE_SERIES
-from twinledger.exchange.questions import Question, ambiguity
+from twinledger.exchange.questions import FileQuestion, ambiguity
 from twinledger.exchange.tables.inquiries import Reader, inquire
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import argument
@@ -20,7 +20,7 @@ def all_questions(read: Reader, mapping: TableMapping, error: LedgerError) -> st
     return ambiguity([*map(_with_own_advice, inquire(read, options, error).questions)]).detail
 
 
-def _with_own_advice(question: Question) -> Question:
+def _with_own_advice(question: FileQuestion) -> FileQuestion:
     advice = question.text.removeprefix(question.problem)
     named = {each.replace("-", "_") for each in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
     # Their --text takes no column.

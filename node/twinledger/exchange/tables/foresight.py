@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from twinledger.exchange.questions import Answer, Question
+from twinledger.exchange.questions import Answer, FileQuestion
 from twinledger.exchange.records import (
     Position,
     Record,
@@ -74,7 +74,7 @@ class Foresight:
                 return Position(run.file, line), run.series
         return None
 
-    def questions(self, options: Mapping[str, Any], *, knows_times: bool) -> Iterator[Question]:
+    def questions(self, options: Mapping[str, Any], *, knows_times: bool) -> Iterator[FileQuestion]:
         """Yields the questions that these options of an import leave open."""
         if not options.get("skip_refused"):
             if refusal := self._first_refusal:
@@ -106,6 +106,6 @@ def _gap_mark(refusal: Refusal) -> str:
     return "" if any(map(str.isdigit, word)) and not word.startswith("#") else word
 
 
-def _question(position: Position, text: str, *answers: Answer) -> Question:
+def _question(position: Position, text: str, *answers: Answer) -> FileQuestion:
     line = f"line {position.line}: " if position.line else ""
-    return Question(position.file, line + text, tuple(answers[0].options), answers)
+    return FileQuestion(position.file, line + text, tuple(answers[0].options), answers)

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple, TypeAlias
 from twinledger.exchange.questions import (
     Answer,
     FileAmbiguous,
+    FileQuestion,
     FirstRows,
     Inquiry,
-    Question,
     questions_of,
 )
 from twinledger.exchange.records import Record
@@ -40,7 +40,7 @@ class Trial(NamedTuple):
         is_table: As in `Inquiry`.
     """
 
-    questions: Sequence[Question]
+    questions: Sequence[FileQuestion]
     first_rows: FirstRows | None = None
     is_read: bool = False
     is_table: bool = True
@@ -75,7 +75,7 @@ def inquire(read: Reader, options: Options, error: LedgerError | None = None) ->
     return Inquiry([*search.questions.values()], search.first_rows, solutions, first.is_table)
 
 
-def offered(question: Question) -> Sequence[Answer]:
+def offered(question: FileQuestion) -> Sequence[Answer]:
     """Returns the answers that each deserve a command."""
     first = question.answers[:1]
     return first if first and (first[0].is_safe or first[0].blank) else question.answers
@@ -87,7 +87,7 @@ class _Search:
     def __init__(self, read: Reader, options: Options) -> None:
         self._read, self._options = read, options
         self._readings = 0
-        self.questions: dict[object, Question] = {}
+        self.questions: dict[object, FileQuestion] = {}
         self.first_rows: FirstRows | None = None
         self.solutions: list[Sequence[Answer]] = []
         self.is_complete = True
@@ -136,7 +136,7 @@ class _Search:
 
 
 def _combinations(
-    questions: Sequence[Question], given: tuple[Answer, ...]
+    questions: Sequence[FileQuestion], given: tuple[Answer, ...]
 ) -> Iterator[tuple[Answer, ...]]:
     """Yields the ways to answer. What an earlier answer touches is left to the next reading."""
     if not questions:

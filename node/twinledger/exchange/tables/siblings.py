@@ -7,7 +7,7 @@ from typing import Final
 from twinledger.exchange.questions import (
     Answer,
     FileAmbiguous,
-    Question,
+    FileQuestion,
     ambiguity,
     questions_of,
 )
@@ -77,7 +77,7 @@ def _with(answer: Answer, options: Options) -> Options:
     return stand_in.added_to(options) if stand_in else options
 
 
-def _beginning(read: Reader, options: Options) -> tuple[list[object], list[Question]]:
+def _beginning(read: Reader, options: Options) -> tuple[list[object], list[FileQuestion]]:
     try:
         data = (each for each in read(TableMapping.of(options)) if isinstance(each, _DATA))
         return [*islice(data, _RECORDS_MAX)], []
@@ -85,8 +85,8 @@ def _beginning(read: Reader, options: Options) -> tuple[list[object], list[Quest
         return [], questions_of(error)
 
 
-def _one_at_a_time(question: Question, other: str, tables: list[str]) -> FileAmbiguous:
+def _one_at_a_time(question: FileQuestion, other: str, tables: list[str]) -> FileAmbiguous:
     problem = f"{question.problem}, and the answer would also change {argument(other)}"
     answers = map(_only, tables[:_TABLES_MAX])
     text = f"{problem}: import each on its own with --table NAME"
-    return ambiguity([Question(question.file, text, ("table",), tuple(answers))])
+    return ambiguity([FileQuestion(question.file, text, ("table",), tuple(answers))])

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.questions import Answer, Doubts, Question, ambiguity
+from twinledger.exchange.questions import Answer, Doubts, FileQuestion, ambiguity
 from twinledger.exchange.sources import opened_source, read_source
 from twinledger.exchange.tables.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.ledger.errors import LedgerError
@@ -109,7 +109,7 @@ def test_an_answer_keeps_earlier_values_and_fills_only_its_blank():
 
 
 def test_the_error_keeps_its_questions_between_processes():
-    error = ambiguity([Question("t", "line 2: 'a: b' is odd: add --text a", ("text",))])
+    error = ambiguity([FileQuestion("t", "line 2: 'a: b' is odd: add --text a", ("text",))])
     (question,) = pickle.loads(pickle.dumps(error)).questions
     assert question.problem == "line 2: 'a: b' is odd"
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.exchange.questions import Answer, FirstRows, Inquiry, Question
+from twinledger.exchange.questions import Answer, FileQuestion, FirstRows, Inquiry
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.editing.import_options import OPTIONS, add_fields, in_words
@@ -35,7 +35,7 @@ def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[s
     return drawn
 
 
-def chosen(questions: Sequence[Question], texts: forms.Fields) -> list[Answer]:
+def chosen(questions: Sequence[FileQuestion], texts: forms.Fields) -> list[Answer]:
     """Returns the answers that a submitted form has, but not those in the options' own fields."""
     given: list[Answer] = []
     for number, question in enumerate(questions):
@@ -50,14 +50,14 @@ def chosen(questions: Sequence[Question], texts: forms.Fields) -> list[Answer]:
     return given
 
 
-def _typed_options(question: Question) -> Sequence[str]:
+def _typed_options(question: FileQuestion) -> Sequence[str]:
     """Returns the options whose own fields answer a question."""
     is_typed = not question.answers or question.answers[0].is_mere_blank
     blanks = [key for each in question.answers if each.is_mere_blank for key in each.options]
     return question.options if is_typed else blanks
 
 
-def _add_answers(question: Question, number: int) -> None:
+def _add_answers(question: FileQuestion, number: int) -> None:
     if all(each.is_mere_blank for each in question.answers):
         return
     for index, answer in enumerate(question.answers):
@@ -73,7 +73,7 @@ def _add_answers(question: Question, number: int) -> None:
 
 
 def _add_fields(
-    question: Question, keys: Sequence[str], texts: forms.Fields, columns: Sequence[str]
+    question: FileQuestion, keys: Sequence[str], texts: forms.Fields, columns: Sequence[str]
 ) -> None:
     has_no_hint = all(each.is_mere_blank for each in question.answers[:1])
     if "zone" in keys and has_no_hint and not texts.get("zone"):

@@ -12,7 +12,7 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client import ImportResult
-from twinledger.exchange.questions import FileAmbiguous, Inquiry, Question
+from twinledger.exchange.questions import FileAmbiguous, FileQuestion, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
@@ -71,7 +71,7 @@ class _ImportPage:
         self._planned: Planned | None = None
         self._asked: list[str] = []
         self._columns: list[str] = []
-        self._open: Sequence[Question] = ()
+        self._open: Sequence[FileQuestion] = ()
         self._last_file: Upload | None = None
         self._last_saved: Upload | None = None
         self._copied: forms.Fields = {}
