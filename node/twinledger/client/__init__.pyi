@@ -41,8 +41,8 @@ from twinledger.client.plans.consequences.rule_rights import MissingRight as Mis
 from twinledger.client.plans.consequences.rule_rights import RuleRights as RuleRights
 from twinledger.client.plans.plan import WritePlan as WritePlan
 from twinledger.client.predictions import InputSamples as InputSamples
-from twinledger.client.proofs import FileQuestion as FileQuestion
 from twinledger.client.proofs import Proof as Proof
+from twinledger.client.proofs import Question as Question
 from twinledger.client.proofs import TrustedHead as TrustedHead
 from twinledger.client.records.access import AccessDecision as AccessDecision
 from twinledger.client.records.access import Explanation as Explanation
