@@ -64,10 +64,6 @@ class FileAnswer(NamedTuple):
         return self._asdict()
 
 
-Answer = FileAnswer
-"""Its name among the readers. In the SDK, another class is called Answer."""
-
-
 def _values(value: object) -> Sequence[object]:
     if isinstance(value, Mapping):
         return [f"{left}={right}" for left, right in value.items()]

@@ -12,7 +12,7 @@ from tests.support.twins.dtdl import UNITS, content, interface
 from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
 from twinledger.client.importing import sample_comparison
 from twinledger.client.importing.delivery import Delivery
-from twinledger.exchange.tables.header import EXPORTED_COLUMNS
+from twinledger.exchange.tables.headings.header import EXPORTED_COLUMNS
 from twinledger.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US

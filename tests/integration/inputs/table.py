@@ -261,7 +261,7 @@ UNITS = [
     Row(
         "bar", 12, Code.UNIT_MISMATCH, unit="°F", unit_row=True, sample=True, only=("cli", "import")
     ),
-    Row("celsius", Text("212 °F"), 100.0, {ASKS: Code.FILE_AMBIGUOUS}, sample=True),
+    Row("celsius", Text("212 °F"), 100.0, sample=True),
     # Without a unit in the model there is nothing to convert to.
     unchanged("double", 12.5, unit="bar", sample=True, only=("cli", "import", "mqtt")),
     unchanged(FREE, 12.5, unit="bar", sample=True, only=("cli", "import", "mqtt")),

@@ -10,9 +10,15 @@ from twinledger.cli.exchange.next_commands import answer_words, import_command
 from twinledger.cli.exchange.stops import row_lines, sharing_a_command, stop_at_questions
 from twinledger.cli.shell.output import spinner
 from twinledger.client import LedgerError
-from twinledger.exchange.questions import Answer, FileAmbiguous, FileQuestion, Inquiry, ambiguity
+from twinledger.exchange.questions import (
+    FileAmbiguous,
+    FileAnswer,
+    FileQuestion,
+    Inquiry,
+    ambiguity,
+)
 from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.inquiries import Reader, Trial, inquire, try_reading
+from twinledger.exchange.tables.asking.inquiries import Reader, Trial, inquire, try_reading
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -92,7 +98,7 @@ def _trial(read: Reader, options: Options) -> Trial:
         return try_reading(read, options)
 
 
-def _ask(question: FileQuestion) -> Answer:
+def _ask(question: FileQuestion) -> FileAnswer:
     # The advice is worth reading only if it names options that no answer has.
     is_covered = {*question.options} <= {key for each in question.answers for key in each.options}
     short = question._replace(text=question.problem)
@@ -104,7 +110,7 @@ def _ask(question: FileQuestion) -> Answer:
         click.echo("  0  stop")
         # Enter alone must not choose between two meanings.
         default = 1 if answer.is_safe or answer.blank else None
-        number = click.prompt("Answer", default, type=click.IntRange(0, len(answers)))
+        number = click.prompt("FileAnswer", default, type=click.IntRange(0, len(answers)))
         if not number:
             click.echo(printable(f"Nothing was recorded. What is open: {question}"))
             click.get_current_context().exit(1)

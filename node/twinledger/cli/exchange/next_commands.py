@@ -8,7 +8,7 @@ from click.core import ParameterSource
 
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder, saved_mapping
-from twinledger.exchange.questions import Answer
+from twinledger.exchange.questions import FileAnswer
 from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
 from twinledger.files import shells
 from twinledger.files.platform import is_windows
@@ -42,14 +42,14 @@ def import_command(files: Sequence[str], options: Options, *open_words: str) -> 
     return " ".join([PROGRAM, "import", *map(_quoted, words)])
 
 
-def with_answers(options: Options, answers: Sequence[Answer]) -> Options:
+def with_answers(options: Options, answers: Sequence[FileAnswer]) -> Options:
     """Returns options with some answers, whose blanks become placeholders."""
     for each in answers:
         options = each.filled(placeholder(each.blank)).added_to(options)
     return options
 
 
-def answer_words(answer: Answer) -> str:
+def answer_words(answer: FileAnswer) -> str:
     """Returns an answer as it is typed."""
     removed = [f"(without {_flag(key)})" for key, it in answer.options.items() if it is None]
     return " ".join([*map(_quoted, _words(answer.added_to({}))), *removed])

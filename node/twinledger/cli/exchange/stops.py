@@ -18,18 +18,25 @@ from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder
 from twinledger.client import ImportPlan, LedgerError
-from twinledger.exchange.questions import Answer, FileAmbiguous, FirstRows, Inquiry
+from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FirstRows, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.foresight import DROP_BOTH, KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
-from twinledger.exchange.tables.inquiries import offered, try_reading
+from twinledger.exchange.tables.asking.foresight import (
+    DROP_BOTH,
+    KEEP_BOTH,
+    SKIP_CONFLICTS,
+    SKIP_REFUSED,
+)
+from twinledger.exchange.tables.asking.inquiries import offered, try_reading
 from twinledger.exchange.tables.mapping import Options
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable
 
 _CELL_WIDTH_MAX: Final = 26
-_CREATE_MISSING: Final = Answer("create the twins that are missing", {"create_missing": True})
-_CORRECT: Final = Answer("correct the ledger's samples", {"correct": True, "reason": "WHY"}, "WHY")
+_CREATE_MISSING: Final = FileAnswer("create the twins that are missing", {"create_missing": True})
+_CORRECT: Final = FileAnswer(
+    "correct the ledger's samples", {"correct": True, "reason": "WHY"}, "WHY"
+)
 
 
 class _Next(NamedTuple):
@@ -96,7 +103,7 @@ def can_read_again(files: Sequence[str]) -> bool:
 
 def _about_refusals(
     plan: ImportPlan, files: Sequence[str], options: Options
-) -> Sequence[Answer | None]:
+) -> Sequence[FileAnswer | None]:
     if plan.skip_refused or not plan.refusals:
         return [None]
     shared = set.intersection(*({*advised_options(each.cause)} for each in plan.refusals))
@@ -109,7 +116,7 @@ def _about_refusals(
     return [*answers, SKIP_REFUSED]
 
 
-def _about_conflicts(plan: ImportPlan) -> Sequence[Answer | None]:
+def _about_conflicts(plan: ImportPlan) -> Sequence[FileAnswer | None]:
     if plan.on_conflict != "stop" or not plan.conflicts:
         return [None]
     advice = [advised_options(each.cause) for each in plan.conflicts]
@@ -140,7 +147,7 @@ def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Itera
     if inquiry.solutions:
         yield from (_next(files, options, each) for each in inquiry.solutions)
         return
-    answers, open_words = list[Answer](), list[str]()
+    answers, open_words = list[FileAnswer](), list[str]()
     for number, question in enumerate(inquiry.questions, 1):
         if not (question.options or question.answers):
             return
@@ -153,7 +160,7 @@ def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Itera
     yield _Next(files, [], import_command(files, with_answers(options, answers), *open_words))
 
 
-def _next(files: Sequence[str], options: Options, answers: Sequence[Answer]) -> _Next:
+def _next(files: Sequence[str], options: Options, answers: Sequence[FileAnswer]) -> _Next:
     choices = [it.label for it in answers if not (it.is_safe or it.is_mere_blank)]
     return _Next(files, choices, import_command(files, with_answers(options, answers)))
 

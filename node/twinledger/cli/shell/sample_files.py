@@ -21,7 +21,7 @@ from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
 from twinledger.exchange.records import Gaps, Loss, Note, Record, Refusal, SampleRun, Tally, code_of
-from twinledger.exchange.tables import times, values
+from twinledger.exchange.tables import values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
@@ -30,12 +30,13 @@ from twinledger.exchange.tables.cells import (
     kind_of,
     written,
 )
-from twinledger.exchange.tables.delimited import NO_LINE_END
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import open_table
-from twinledger.exchange.tables.samples import SampleReader
+from twinledger.exchange.tables.samples.reader import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
-from twinledger.exchange.tables.wrappers import unwrapped
+from twinledger.exchange.tables.text.delimited import NO_LINE_END
+from twinledger.exchange.tables.text.wrappers import unwrapped
+from twinledger.exchange.tables.times import reader as times
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.inputs.headers import beyond_name, unit_in

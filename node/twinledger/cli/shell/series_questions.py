@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.cli.shell.table_options import OF_ONE_SERIES
 from twinledger.exchange.questions import FileQuestion, ambiguity
-from twinledger.exchange.tables.inquiries import Reader, inquire
+from twinledger.exchange.tables.asking.inquiries import Reader, inquire
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import argument
 from twinledger.ledger.errors import LedgerError

@@ -10,7 +10,7 @@ from twinledger.client.importing.staging import Staging
 from twinledger.exchange.questions import ambiguity
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.sources import OpenSource, opened_source
-from twinledger.exchange.tables.inquiries import Reader, inquire
+from twinledger.exchange.tables.asking.inquiries import Reader, inquire
 from twinledger.exchange.tables.mapping import Options, SourceWithOptions, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -12,7 +12,7 @@ from twinledger.exchange.graphs import azure, azure_sheets, ditto
 from twinledger.exchange.graphs.documents import begins_like_json, check_size, json_values
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import Note, Position, Record
-from twinledger.exchange.tables.sheets import sheet_rows
+from twinledger.exchange.tables.workbooks.sheets import sheet_rows
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger.catalogue.steps import Step

@@ -1,11 +1,12 @@
 """Reads tables: CSV, spreadsheets and Parquet, as people and programs save them.
 
 A table is read in blocks, a column at a time. Plain numbers and ISO times need one pass. Whatever
-only the whole file can decide, such as day or month first, makes a reader scan it once more.
+only the whole file can decide, such as day or month first, makes a reader scan it once more. What
+the file does not decide becomes a question.
 
 Read in this order: ``mapping`` (the options), ``reading`` (the entry points), ``table`` (what all
-formats become), ``delimited`` with ``encodings``, ``sheets`` with ``number_formats``, and
-``parquet`` (the formats), ``header`` (where the data begins), ``layout`` (what each column is for),
-``samples``, ``registers`` and ``exported`` (the records), ``times`` with ``zones`` and
-``midnights``, and ``values`` with ``cells``.
+formats become), ``text``, ``workbooks`` and ``parquet`` (the formats), ``members`` with
+``relevance`` (packages), ``headings`` (where the data begins and ends), ``columns``, then
+``samples``, ``registers`` with ``quantities``, and ``exported`` (the records), ``row_counts``,
+``times`` with ``time_headers``, ``values`` with ``surveys`` and ``cells``, and ``asking``.
 """

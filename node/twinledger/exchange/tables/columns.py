@@ -4,11 +4,10 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
-from twinledger.exchange.tables.header import HEAD_ROWS
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
+from twinledger.exchange.tables.table import HEAD_ROWS, Block, Table, folded, listed, quoted
 from twinledger.ledger.errors import Code, LedgerError
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
@@ -115,7 +114,7 @@ class Columns:
                 "no line names the columns: add --header-row 0 to number them, or name each as in"
                 f" --rename {faulty[0] + 1}=NAME",
                 "header_row rename",
-                answers=[Answer("call them by their numbers", {"header_row": 0}, is_safe=True)],
+                answers=[FileAnswer("call them by their numbers", {"header_row": 0}, is_safe=True)],
             )
             return
         number, name = faulty[0] + 1, names[faulty[0]]
@@ -129,8 +128,8 @@ class Columns:
             f"{problem}: add --rename {number}=NAME, or --ignore {number}",
             "rename ignore",
             answers=[
-                Answer("call them by their numbers", {"rename": renames}, is_safe=True),
-                Answer("leave them out", {"ignore": [str(i + 1) for i in faulty]}),
+                FileAnswer("call them by their numbers", {"rename": renames}, is_safe=True),
+                FileAnswer("leave them out", {"ignore": [str(i + 1) for i in faulty]}),
             ],
         )
 

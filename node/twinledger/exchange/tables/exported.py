@@ -25,13 +25,11 @@ from twinledger.exchange.records import (
     TwinEntry,
 )
 from twinledger.exchange.tables.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
-from twinledger.exchange.tables.delimited import open_delimited
-from twinledger.exchange.tables.header import EXPORTED_COLUMNS, is_exported_register
+from twinledger.exchange.tables.headings.header import EXPORTED_COLUMNS, is_exported_register
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.registers import INCOMPLETE, NO_ID
 from twinledger.exchange.tables.row_counts import row_by_row, rows_read
-from twinledger.exchange.tables.samples import NO_NAME
-from twinledger.exchange.tables.sheets import Workbook
+from twinledger.exchange.tables.samples.reader import NO_NAME
 from twinledger.exchange.tables.table import (
     Block,
     Table,
@@ -41,8 +39,10 @@ from twinledger.exchange.tables.table import (
     quoted,
     unused_cells,
 )
-from twinledger.exchange.tables.times import TimeReader, Times
+from twinledger.exchange.tables.text.delimited import open_delimited
+from twinledger.exchange.tables.times.reader import TimeReader, Times
 from twinledger.exchange.tables.values import BAD_JSON
+from twinledger.exchange.tables.workbooks.sheets import Workbook
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.errors import Code, LedgerError

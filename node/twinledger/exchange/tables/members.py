@@ -14,14 +14,14 @@ from typing import Final, NamedTuple
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import Loss, Note, Record, SampleRun
-from twinledger.exchange.tables.encodings import unicode_form
+from twinledger.exchange.tables.asking.siblings import read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_description
-from twinledger.exchange.tables.sheets import has_sheet_of_data
-from twinledger.exchange.tables.siblings import read_beside_others
 from twinledger.exchange.tables.table import argument, listed, quoted
+from twinledger.exchange.tables.text.encodings import unicode_form
+from twinledger.exchange.tables.workbooks.sheets import has_sheet_of_data
 from twinledger.files.user_files import errors_naming, is_of_a_tool
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -85,7 +85,7 @@ class Members:
         doubts.add(
             f"it has the tables {listed(map(argument, names))}: add --table NAME",
             "table",
-            answers=[Answer(f"only {it}", {"table": [it]}) for it in names[:_ANSWERS_MAX]],
+            answers=[FileAnswer(f"only {it}", {"table": [it]}) for it in names[:_ANSWERS_MAX]],
         )
         raise doubts.error()
 
@@ -126,8 +126,10 @@ class Members:
                     " its table, --combine join if they are of one sensor, or --table NAME",
                     "combine table",
                     answers=[
-                        Answer("each table has its own series", {"combine": "apart"}, is_safe=True),
-                        Answer("the tables are of the same sensors", {"combine": "join"}),
+                        FileAnswer(
+                            "each table has its own series", {"combine": "apart"}, is_safe=True
+                        ),
+                        FileAnswer("the tables are of the same sensors", {"combine": "join"}),
                     ],
                 )
                 raise doubts.error()

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, folded, quoted
@@ -70,8 +70,8 @@ class Quantities:
             topic="--sum",
             line=line,
             answers=[
-                Answer("repeated rows add up", {"sum": [*map(table.reference, columns)]}),
-                Answer("a repeated row counts once", {"sum": ["none"]}),
+                FileAnswer("repeated rows add up", {"sum": [*map(table.reference, columns)]}),
+                FileAnswer("a repeated row counts once", {"sum": ["none"]}),
             ],
         )
 

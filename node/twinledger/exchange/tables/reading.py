@@ -8,25 +8,25 @@ from typing import TYPE_CHECKING, Final
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Record
+from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.exported import (
     DESCRIBED_COLUMNS,
     exported_relationships,
     exported_twins,
 )
-from twinledger.exchange.tables.first_rows import showing_lines, showing_rows
-from twinledger.exchange.tables.header import is_exported_register, names_relationships
+from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
+from twinledger.exchange.tables.headings.parts import read_parts
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.members import Members
-from twinledger.exchange.tables.parts import read_parts
 from twinledger.exchange.tables.registers import (
     RegisterReader,
     read_tags,
     relationship_records,
 )
-from twinledger.exchange.tables.samples import SampleReader
-from twinledger.exchange.tables.sheets import open_sheet
-from twinledger.exchange.tables.stray_bytes import open_text
+from twinledger.exchange.tables.samples.reader import SampleReader
 from twinledger.exchange.tables.table import Table
+from twinledger.exchange.tables.text.stray_bytes import open_text
+from twinledger.exchange.tables.workbooks.sheets import open_sheet
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError

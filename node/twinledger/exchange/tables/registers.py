@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import (
     Loss,
     Note,
@@ -100,8 +100,8 @@ class _Names:
             split = "newline" if mark[0] == "\n" else mark[0]
             advice = f"add --split {argument(split)} or --split none"
             answers = [
-                Answer("it names several twins", {"split": split}),
-                Answer("it is one name", {"split": "none"}),
+                FileAnswer("it names several twins", {"split": split}),
+                FileAnswer("it is one name", {"split": "none"}),
             ]
             sentence = f"{quoted(name)} may name one twin or several: {advice}"
             self._doubts.add(sentence, "split", topic="--split", line=line, answers=answers)
@@ -328,11 +328,11 @@ def _column_of_names(table: Table, columns: Columns, doubts: Doubts) -> int | No
     """Returns the column with the names of relationships, or adds a doubt."""
     if (index := columns.take_usual("relationship", "name")) is not None:
         return index
-    answers = [Answer("they all have one name", {"relationship": "NAME"}, blank="NAME")]
+    answers = [FileAnswer("they all have one name", {"relationship": "NAME"}, blank="NAME")]
     for each in columns.mostly(lambda it: kind_of(it) is Kind.WORD, columns.free)[:_ANSWERS_MAX]:
         label = f"their names are in the column {table.label(each)}"
         rank = 0 if _OF_NAMES.search(table.header[each]) else len(answers)
-        answers.insert(rank, Answer(label, {"name_column": table.reference(each)}))
+        answers.insert(rank, FileAnswer(label, {"name_column": table.reference(each)}))
     sentence = "the relationships have no name: add --name-column or --relationship"
     doubts.add(sentence, "name_column relationship", answers=answers)
     return None

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate, islice
 from typing import Final
 
-from twinledger.exchange.tables.header import is_exported_register, names_relationships
+from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import folded
 from twinledger.inputs.dates import looks_like_time

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import (
     Kind,
 )
@@ -17,8 +17,8 @@ from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
 
 _MARK_ANSWERS: Final = {
-    ".": Answer("the point is the decimal mark", {"decimal": "point"}),
-    ",": Answer("the comma is the decimal mark", {"decimal": "comma"}),
+    ".": FileAnswer("the point is the decimal mark", {"decimal": "point"}),
+    ",": FileAnswer("the comma is the decimal mark", {"decimal": "comma"}),
 }
 _UNITS_KEPT: Final = 9
 _DIGITS_MAX: Final = 15
@@ -154,12 +154,12 @@ class TypeRules:
                 line=line,
                 topic=("code", label),
                 answers=[
-                    Answer(
+                    FileAnswer(
                         "a code, kept as written",
                         {"text": subject.name},
                         is_safe=self._style is Style.REGISTER,
                     ),
-                    Answer("a number", {"number": subject.name}),
+                    FileAnswer("a number", {"number": subject.name}),
                 ],
             )
 
@@ -169,7 +169,7 @@ class TypeRules:
             return ""
         unit, (line, cell) = next(iter(survey.units.items()))
         text = f"--text {subject.label}".strip()
-        as_text = Answer("texts, kept as written", {"text": subject.name or "*"})
+        as_text = FileAnswer("texts, kept as written", {"text": subject.name or "*"})
         changes = {each: conversion(each, subject.unit or unit) for each in survey.units}
         is_whole = survey.with_unit == survey.counts[Kind.NUMBER]
         can_convert = None not in changes.values() and is_whole and len(changes) < _UNITS_KEPT
@@ -181,7 +181,7 @@ class TypeRules:
             if can_convert and self._style is not Style.REGISTER:
                 advice = f"add --convert {argument(choice)} or {text}"
                 answers.insert(
-                    0, Answer(f"convert all to {unit}", {"convert": choice}, is_safe=True)
+                    0, FileAnswer(f"convert all to {unit}", {"convert": choice}, is_safe=True)
                 )
             sentence = f"{quoted(cell)} and {quoted(other)} have different units: {advice}"
             self._doubts.add(sentence, "text convert", line=line, answers=answers)
@@ -195,7 +195,7 @@ class TypeRules:
                 f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}",
                 "strip_units text",
                 line=line,
-                answers=[Answer("a number with a unit", {"strip_units": True}), as_text],
+                answers=[FileAnswer("a number with a unit", {"strip_units": True}), as_text],
             )
         return ""
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.records import Loss, Note, Position, Refusal, advised_options, advising
 from twinledger.exchange.tables.cells import written
@@ -15,13 +15,12 @@ from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
 
-if TYPE_CHECKING:
-    from twinledger.exchange.tables.body import Heading
-
 COLUMNS_MAX: Final = 16_384
 """As many as a spreadsheet has."""
 CELL_CHARACTERS_MAX: Final = 131_072
 """The limit of Python's `csv`, which is one for the whole process."""
+HEAD_ROWS: Final = 200
+"""How many rows show what a table is like."""
 BLOCK_CELLS: Final = 100_000
 WRONG_WIDTH: Final = "rows with a wrong number of cells"
 NO_HEADER: Final = "no header"
@@ -77,7 +76,6 @@ class Table:
         notes: What else its user should know, as sentences.
         units: The rows between the header and the data.
         titles: The lines above the header.
-        source: Its heading and all rows below it, if they may hold further headings.
         separator: That of a text file; empty for the formats whose cells have types.
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
@@ -91,7 +89,6 @@ class Table:
     notes: list[str] = field(default_factory=list)
     units: list[list[str]] = field(default_factory=list)
     titles: list[str] = field(default_factory=list)
-    source: "tuple[Heading, Callable[[], Iterator[Block]]] | None" = None
     separator: str = ""
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False

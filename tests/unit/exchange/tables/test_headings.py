@@ -5,9 +5,9 @@ import pytest
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
 from twinledger.exchange.records import SampleRun
-from twinledger.exchange.tables import delimited
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_table
+from twinledger.exchange.tables.text import delimited
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code
 

@@ -7,9 +7,9 @@ from functools import partial
 import pytest
 
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.questions import Answer, Doubts, FileQuestion, ambiguity
+from twinledger.exchange.questions import Doubts, FileAnswer, FileQuestion, ambiguity
 from twinledger.exchange.sources import opened_source, read_source
-from twinledger.exchange.tables.inquiries import READINGS_MAX, inquire, try_reading
+from twinledger.exchange.tables.asking.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.ledger.errors import LedgerError
 
 A, B, C = (f"2026-03-01 08:{minute}0" for minute in range(3))
@@ -95,7 +95,7 @@ def test_an_answer_that_would_change_another_table_of_a_folder_is_not_offered(tm
 def test_endless_questions_end():
     def read(mapping):
         doubts, number = Doubts("t"), len(mapping.ignore)
-        doubts.add(f"column {number}", answers=[Answer("drop it", {"ignore": str(number)})])
+        doubts.add(f"column {number}", answers=[FileAnswer("drop it", {"ignore": str(number)})])
         raise doubts.error()
 
     inquiry = inquire(read, {})
@@ -103,7 +103,7 @@ def test_endless_questions_end():
 
 
 def test_an_answer_keeps_earlier_values_and_fills_only_its_blank():
-    answer = Answer("", {"rename": "3=NAME", "ignore": "SURNAME", "twin": None}, "NAME")
+    answer = FileAnswer("", {"rename": "3=NAME", "ignore": "SURNAME", "twin": None}, "NAME")
     options = answer.filled("b").added_to({"rename": {"2": "a"}, "twin": "pump"})
     assert options == {"rename": ("2=a", "3=b"), "ignore": ("SURNAME",)}
 

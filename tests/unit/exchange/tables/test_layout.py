@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
-from twinledger.exchange.tables import delimited
+from twinledger.exchange.tables.text import delimited
 from twinledger.ledger.errors import Code
 
 T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"

@@ -7,8 +7,8 @@ import pytest
 
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
-from twinledger.exchange.tables import delimited
 from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.text import delimited
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
 

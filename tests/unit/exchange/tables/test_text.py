@@ -7,9 +7,9 @@ import pytest
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.tables import code_pages
-from twinledger.exchange.tables.code_pages import code_page_of
-from twinledger.exchange.tables.wrappers import unwrapped
+from twinledger.exchange.tables.text import code_pages
+from twinledger.exchange.tables.text.code_pages import code_page_of
+from twinledger.exchange.tables.text.wrappers import unwrapped
 from twinledger.ledger.errors import Code
 
 T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
-from twinledger.exchange.tables import delimited
+from twinledger.exchange.tables.text import delimited
 from twinledger.ledger.errors import Code
 
 

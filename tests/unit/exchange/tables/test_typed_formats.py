@@ -17,7 +17,7 @@ from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables import parquet
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_arrow
-from twinledger.exchange.tables.sheets import sheet_rows
+from twinledger.exchange.tables.workbooks.sheets import sheet_rows
 from twinledger.ledger.errors import Code
 
 T1 = "2026-03-01T08:50:00Z"

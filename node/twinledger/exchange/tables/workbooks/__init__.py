@@ -1,8 +1,7 @@
-"""Reads the cells of the spreadsheets that are not xlsx, with Python's own libraries only.
+"""Opens spreadsheets.
 
-calamine could read xls and ods, but it hides errors and number formats, and allocates whatever a
-file declares. A scan that guards against that has already read every cell.
-
-Read in this order: ``grid`` (what they all become, within limits), ``xls`` with ``compound`` (its
-container), ``xml_sheets`` (ods and Excel's XML of 2003) and ``html_tables``.
+Read in this order: ``sheets`` (the choice of a sheet, and xlsx), ``number_formats``, ``grid`` (what
+the other formats become), ``xls`` with ``compound``, ``xml_sheets`` and ``html_tables``. They do
+without calamine, which hides formulas' errors and number formats, and takes memory before a limit
+can be checked.
 """

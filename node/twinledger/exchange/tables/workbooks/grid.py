@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED
-from twinledger.exchange.tables import number_formats
 from twinledger.exchange.tables.table import CELL_CHARACTERS_MAX, check_width
+from twinledger.exchange.tables.workbooks import number_formats
 from twinledger.ledger.errors import Code, LedgerError
 
 CELLS_MAX: Final = 12_000_000

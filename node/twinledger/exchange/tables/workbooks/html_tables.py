@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED
-from twinledger.exchange.tables.encodings import text_of
 from twinledger.exchange.tables.table import check_width
+from twinledger.exchange.tables.text.encodings import text_of
 from twinledger.exchange.tables.workbooks.grid import CELLS_MAX, Grid, Grids
 from twinledger.ledger.errors import Code, LedgerError
 

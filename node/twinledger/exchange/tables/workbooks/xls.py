@@ -8,8 +8,8 @@ from typing import Final
 
 from twinledger.exchange.formats import COMPOUND_START
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED
-from twinledger.exchange.tables import number_formats
-from twinledger.exchange.tables.code_pages import code_page_of, decoded
+from twinledger.exchange.tables.text.code_pages import code_page_of, decoded
+from twinledger.exchange.tables.workbooks import number_formats
 from twinledger.exchange.tables.workbooks.compound import CompoundFile
 from twinledger.exchange.tables.workbooks.grid import CELLS_MAX, UNCALCULATED, Grid, Grids
 from twinledger.ledger.errors import Code, LedgerError

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from typing import IO, Final
 from xml.parsers import expat
 
-from twinledger.exchange.tables import number_formats
 from twinledger.exchange.tables.table import CELL_CHARACTERS_MAX, quoted
+from twinledger.exchange.tables.workbooks import number_formats
 from twinledger.exchange.tables.workbooks.grid import UNCALCULATED, Grid, Grids
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.exchange.questions import Answer, FileQuestion, FirstRows, Inquiry
+from twinledger.exchange.questions import FileAnswer, FileQuestion, FirstRows, Inquiry
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.editing.import_options import OPTIONS, add_fields, in_words
@@ -35,9 +35,9 @@ def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[s
     return drawn
 
 
-def chosen(questions: Sequence[FileQuestion], texts: forms.Fields) -> list[Answer]:
+def chosen(questions: Sequence[FileQuestion], texts: forms.Fields) -> list[FileAnswer]:
     """Returns the answers that a submitted form has, but not those in the options' own fields."""
-    given: list[Answer] = []
+    given: list[FileAnswer] = []
     for number, question in enumerate(questions):
         for index, answer in enumerate(question.answers):
             text = texts.get(f"blank-{number}-{index}", "").strip()

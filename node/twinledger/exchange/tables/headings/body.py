@@ -1,0 +1,361 @@
+"""Sorts the rows below a heading: data, remarks such as a footer, and the next part's heading.
+
+A row is left out as a remark only if it plainly holds no reading. Any other odd row goes on to the
+reader, which refuses it.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from heapq import merge
+from operator import itemgetter
+from typing import Any, Final
+
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.headings.shapes import (
+    DIGITS,
+    EMPTY,
+    NUMBER,
+    NUMERIC_TIME,
+    SUMMARY,
+    TIME,
+    WORD,
+    Anchor,
+    Shape,
+    form_of,
+)
+from twinledger.exchange.tables.table import (
+    NO_HEADER,
+    Block,
+    Row,
+    Table,
+    folded,
+    listed,
+    quoted,
+)
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.patterns import lazy_pattern
+from twinledger.ledger.untrusted import printable
+
+FOOTERS: Final = "rows of a footer"
+HEADINGS: Final = "rows that repeat the heading"
+COMMENTS: Final = "comments"
+SUMS: Final = "rows that sum up others"
+_WAITING_CELLS_MAX: Final = 200_000
+_CHANGING: Final = lazy_pattern(
+    r"(?i)\d{1,4}([-/.:])\d\d?\1\d{1,4}\S{0,30}|\d\d?:\d\d|(page|seite) \d+"
+)
+"""The parts of a title that differ between two exports of one sensor."""
+
+
+@dataclass(slots=True)
+class Heading:
+    """The rows above a table's data.
+
+    Attributes:
+        header: The name of each column; an empty text where it has none.
+        widths: The numbers of cells that a row may have.
+        first_line: Where the data begins.
+        titles: The rows above the header.
+        rows: The header, and the rows between it and the data.
+        units: The rows that may hold units, the likeliest first.
+        anchor: What marks a row of samples.
+        key: The header of a register's names.
+        short_width: The usual width of a row, if it lacks cells for the last names.
+    """
+
+    header: list[str]
+    widths: set[int]
+    first_line: int
+    titles: list[Shape]
+    rows: Sequence[Shape] = ()
+    units: list[Shape] = field(default_factory=list)
+    anchor: Anchor | None = None
+    key: str = ""
+    short_width: int = 0
+
+    def table(self, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]) -> Table:
+        """Returns the table with this heading, given all rows below it."""
+        table = HeadedTable(
+            name,
+            self.header,
+            lambda: Body(self).blocks(name, blocks()),
+            remarks,
+            heading=self,
+            unsorted=blocks,
+        )
+        table.titles = [" ".join(each.filled) for each in self.titles]
+        if count := len(self.titles):
+            table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
+        if not any(self.header):
+            table.heading_remarks.append(NO_HEADER)
+        table.units = [list(map(written, each.row[1])) for each in self.units]
+        table.notes += self.notes()
+        return table
+
+    def notes(self) -> Iterator[str]:
+        """Yields what is made of the rows beside the header."""
+        for row in self.units:
+            units = listed(printable(each, 20) for each in row.filled)
+            yield f"line {row.line} is taken for units: {units}"
+        if others := [str(it.line) for it in self.rows[1:] if it not in self.units]:
+            yield f"lines below the header that are no data: {listed(others)}"
+        if self.short_width:
+            missing = listed(map(quoted, self.header[self.short_width :]))
+            yield f"rows that end early are taken to have nothing in {missing}"
+
+    def block(self, rows: Iterable[Row], remarks: Sequence[tuple[Row, str]] = ()) -> Block:
+        """Returns the block of some rows that are not empty."""
+        width = len(self.header)
+        fitting: list[Row] = []
+        misfits: list[Row] = []
+        for line, cells in rows:
+            if len(cells) == width:
+                fitting.append((line, cells))
+            elif len(cells) in self.widths and not any(map(written, cells[width:])):
+                fitting.append((line, [*cells, *[""] * width][:width]))
+            else:
+                misfits.append((line, cells))
+        return Block.of(fitting, width, misfits)._replace(remarks=remarks)
+
+    def is_data(self, cells: Sequence[Any]) -> bool:
+        """Returns whether a row has its time in place, or in a register, is no header."""
+        if self.anchor is None:
+            return not self.key or self.key not in cells
+        form, column = self.anchor
+        if max(column, 1) >= len(cells) or str(cells[0]).startswith("# "):
+            return False
+        own = form_of(cells[column])
+        if own == form and len(cells) in self.widths:
+            return not (column and form == NUMBER and SUMMARY.match(written(cells[0])))
+        return own == form and form != NUMBER and form_of(cells[0]) != WORD
+
+
+@dataclass(slots=True, kw_only=True)
+class HeadedTable(Table):
+    """A table that may have further headings. `unsorted` reads all rows below the first."""
+
+    heading: Heading
+    unsorted: Callable[[], Iterator[Block]]
+
+
+def rows_of(block: Block) -> Iterator[Row]:
+    """Yields the rows of a block in order, with its misfits."""
+    fitting = zip(block.lines, zip(*block.columns, strict=True), strict=True)
+    return merge(fitting, block.misfits, key=itemgetter(0))
+
+
+def _essence(row: Shape) -> tuple[str, ...]:
+    """Returns what must be equal in two rows of headings that say the same."""
+    texts = [written(each).lstrip("\ufeff").strip('"') for each in row.row[1]]
+    while texts and not texts[-1]:
+        texts.pop()
+    return tuple(texts)
+
+
+def _title(row: Shape) -> str:
+    return _CHANGING.sub("", " ".join(_essence(row)))
+
+
+def _first_word(row: Shape) -> str:
+    return next(iter(re.findall(r"[^\W\d_]+", row.label)), "")
+
+
+class Body:
+    """Sorts the rows below one heading, once.
+
+    Attributes:
+        next_part: The heading and the first row of the next part, once it has begun.
+    """
+
+    def __init__(self, heading: Heading) -> None:
+        self._heading = heading
+        self._known = set(map(_essence, heading.rows))
+        self._titles = set(map(_title, heading.titles))
+        labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
+        self._title_words = set(map(_first_word, labels)) - {""}
+        self._names = set(map(folded, heading.header)) - {""}
+        self._waiting: list[Shape] = []
+        """The odd rows since the last row of data. What follows them tells what they are."""
+        self._waiting_cells = 0
+        self._header: Shape | None = None
+        self._last_line = heading.first_line - 1
+        self._rows: list[Row] = []
+        self._remarks: list[tuple[Row, str]] = []
+        self.next_part: list[Shape] = []
+
+    def blocks(self, name: str, blocks: Iterator[Block]) -> Iterator[Block]:
+        """Yields the blocks with their remarks set apart. A new part raises FILE_AMBIGUOUS."""
+        for block in blocks:
+            if not self._waiting and self._is_plain(block):
+                self._last_line = block.lines[-1]
+                yield block
+                continue
+            result = self.sort(rows_of(block))
+            if self.next_part:
+                raise self._question(name)
+            if result.lines or result.misfits or result.remarks:
+                yield result
+        if self._waiting:
+            yield self.end()
+
+    def sort(self, rows: Iterable[Row]) -> Block:
+        """Returns the block of some rows. It takes none beyond the first of the next part."""
+        is_data = self._heading.is_data
+        for row in rows:
+            if is_data(row[1]):
+                if self._waiting and self._begins_part(Shape(row)):
+                    break
+                self._release()
+                self._rows.append(row)
+                self._last_line = row[0]
+                continue
+            shape = Shape(row)
+            if self._is_other_data(shape) and self._begins_part(shape):
+                break
+            if self._waiting_cells > _WAITING_CELLS_MAX:
+                self._release()
+            self._waiting.append(shape)
+            self._waiting_cells += shape.width
+            if len(shape.filled) > 1 and not shape.has_data and shape.names_times(0):
+                self._header = shape
+        return self._taken()
+
+    def end(self) -> Block:
+        """Returns the rows below the last row of data."""
+        is_footer, line = False, self._last_line
+        for row in self._waiting:
+            kind = self._kind(row)
+            if not kind and not self._may_be_data(row):
+                is_apart = row.line > line + 1 or row.width not in self._heading.widths
+                is_footer = is_footer or is_apart or len(row.filled) == 1 or row.label.endswith(":")
+                kind = FOOTERS if is_footer else ""
+            self._put(row, kind)
+            is_footer, line = is_footer or kind == SUMS, row.line
+        self._waiting = []
+        return self._taken()
+
+    def _is_plain(self, block: Block) -> bool:
+        """Returns whether all rows are data, without looking at each in Python."""
+        heading = self._heading
+        if block.misfits or not block.lines:
+            return False
+        if heading.anchor is None:
+            return not heading.key or not any(heading.key in each for each in block.columns)
+        if heading.anchor.column >= len(block.columns):
+            return False
+        cells = block.columns[heading.anchor.column]
+        try:
+            least, most = min(cells), max(cells)
+        except TypeError:  # texts among typed numbers
+            return False
+        has_digits = not isinstance(least, str) or (least >= "0" and most < ":")
+        return has_digits and heading.is_data(block.row(-1)[1])
+
+    def _taken(self) -> Block:
+        block = self._heading.block(self._rows, self._remarks)
+        self._rows, self._remarks = [], []
+        return block
+
+    def _put(self, row: Shape, kind: str) -> None:
+        if kind:
+            self._remarks.append((row.row, kind))
+        else:
+            self._rows.append(row.row)
+
+    def _release(self) -> None:
+        if self._waiting:
+            for row in self._waiting:
+                self._put(row, self._kind(row))
+            self._waiting, self._waiting_cells, self._header = [], 0, None
+
+    def _kind(self, row: Shape) -> str:
+        """Returns the kind of remark that a row is wherever it stands; empty if none."""
+        if self._heading.anchor is None:
+            return ""
+        if _essence(row) in self._known or _title(row) in self._titles:
+            return HEADINGS
+        if row.is_rule or (row.is_comment and not re.match(r"#(#|[A-Z/0]+[!?]?$)", row.label)):
+            return COMMENTS
+        return SUMS if SUMMARY.match(row.label) else ""
+
+    def _may_be_data(self, row: Shape) -> bool:
+        """Returns whether a row may hold readings, if only with a broken time."""
+        if self._heading.anchor is None:
+            return True
+        if len(row.filled) == 1:  # perhaps with another separator
+            return row.forms.strip() != WORD and not re.search(r"[^\W\d]{4,}\W*$", row.label)
+        is_dated = TIME in row.forms and NUMBER in row.forms and not row.label.endswith(":")
+        is_full = row.width in self._heading.widths and row.forms.count(NUMBER) > 1
+        return is_dated or is_full or row.forms.strip()[:1] not in (WORD, "")
+
+    def _is_other_data(self, row: Shape) -> bool:
+        """Returns whether a row is data below a new header, with its time in another place."""
+        header, own = self._header, self._heading.anchor
+        if not (header and own and row.anchor) or _essence(header) in self._known:
+            return False
+        is_dated = row.anchor.form in (TIME, NUMERIC_TIME, own.form)
+        return is_dated and abs(row.width - header.width) <= 1 and not SUMMARY.match(row.label)
+
+    def _begins_part(self, row: Shape) -> bool:
+        """Returns whether the waiting rows give this row another meaning than the heading does."""
+        waiting = self._waiting
+        last_header = max((it.line for it in waiting if _essence(it) in self._known), default=0)
+        for each in waiting:
+            if self._kind(each) in (HEADINGS, SUMS) or each.is_rule:
+                continue
+            is_title = _first_word(each) in self._title_words and not self._may_be_data(each)
+            if each.line < last_header and self._titles and not self._may_be_data(each):
+                is_title = True
+            if is_title or self._is_heading(each, row):
+                start = next(i for i, it in enumerate(waiting) if it is each or not self._ends(it))
+                self._waiting, self.next_part = waiting[:start], [*waiting[start:], row]
+                return True
+        return False
+
+    def _ends(self, row: Shape) -> bool:
+        """Returns whether an odd row between two parts belongs to the first."""
+        kind = self._kind(row)
+        return kind == SUMS or (not kind and self._may_be_data(row))
+
+    def _is_heading(self, row: Shape, below: Shape) -> bool:
+        """Returns whether a row has other names or units for the row below it."""
+        anchor, shared = self._heading.anchor, self._names & set(map(folded, row.filled))
+        if anchor is None:
+            is_in_place = row.at(self._heading.header.index(self._heading.key)) == self._heading.key
+            return _essence(row) not in self._known and (
+                len(shared) > 1 or (is_in_place and not row.has_data)
+            )
+        if len(row.filled) > 1 and row.names_times(anchor.column):
+            return 2 * len(row.filled) > len(below.filled)
+        numbers = [i for i, form in enumerate(below.forms) if form == NUMBER]
+        words = sum(form_of(row.at(i)) in (WORD, DIGITS) for i in numbers)
+        if row.has_data or form_of(row.at(anchor.column)) not in (WORD, EMPTY):
+            return False
+        is_whole = row.width == below.width and len(row.filled) > 1 and 2 * words > len(numbers)
+        return is_whole or len(shared) > 1 or (row.width > 1 and 2 * row.unit_share(numbers) >= 1)
+
+    def _question(self, name: str) -> LedgerError:
+        new = [it for it in self.next_part if self._kind(it) != HEADINGS and not it.is_rule]
+        answers = [
+            FileAnswer("each part has series of its own", {"parts": "apart"}, is_safe=True),
+            FileAnswer(
+                "columns of one name belong together",
+                {"parts": "join"},
+                is_safe=self._heading.anchor is None,
+            ),
+            FileAnswer("read only the first part", {"parts": "first"}),
+        ]
+        advice = "--parts join to read each part by its own heading"
+        if self._heading.anchor:
+            advice += ", --parts apart if they are of different sensors"
+        doubts = Doubts(name)
+        doubts.add(
+            f"the heading changes to {quoted(', '.join(new[0].filled))}: add {advice}, or --parts"
+            " first",
+            "parts",
+            line=new[0].line,
+            answers=answers[self._heading.anchor is None :],
+        )
+        return doubts.error()

@@ -1,0 +1,224 @@
+"""Finds the header among a table's first rows, between titles above it and units below it."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from itertools import islice, takewhile
+from typing import Final
+
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.headings.body import Heading
+from twinledger.exchange.tables.headings.column_names import completed_names, names_in
+from twinledger.exchange.tables.headings.header_rows import HEADING_ROWS_MAX, Above, find_data
+from twinledger.exchange.tables.headings.shapes import (
+    NUMBER,
+    TIME,
+    TIME_OF_DAY,
+    UNIT_HEADER,
+    Anchor,
+    Shape,
+    is_unit,
+)
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import HEAD_ROWS, Row, folded
+from twinledger.exchange.tables.time_headers import TIME_HEADER, names_time
+from twinledger.ledger.errors import Code, LedgerError
+
+TITLE_ROWS_MAX: Final = 3000
+EXPORTED_COLUMNS: Final = ("id", "model", "owner", "retired", "successor")
+
+
+def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Heading:
+    """Returns the heading of a table, given its rows that are not empty.
+
+    Raises:
+        LedgerError: FILE_UNREADABLE if there are none; FILE_AMBIGUOUS; BAD_REQUEST.
+    """
+    rest, titles, head = map(Shape, rows), list[Shape](), list[Shape]()
+    for row in rest:
+        if row.line >= (mapping.header_row or 0):
+            head = [row, *islice(rest, HEAD_ROWS - 1)]
+            break
+        titles += [row] if len(titles) < TITLE_ROWS_MAX else []
+    if mapping.header_row and (not head or head[0].line != mapping.header_row):
+        detail = f"{name}: line {mapping.header_row} is empty, but --header-row names it"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    if not head:
+        raise LedgerError(Code.FILE_UNREADABLE, f"{name} is empty")
+    if mapping.header_row != 0 and is_exported_register(head[0].texts):
+        heading = _heading(head, 0, 1)
+    elif (
+        mapping.id
+        or mapping.source_column
+        or any(names_relationships(it.texts) for it in head if not it.has_data or it is head[0])
+    ):
+        heading = _of_register(head, mapping)
+    else:
+        while not _ends_in_data(head) and len(head) < TITLE_ROWS_MAX:
+            if not (more := list(islice(rest, HEAD_ROWS))):
+                break
+            head += more
+        heading = _of_samples(name, head, mapping)
+    heading.titles[:0] = titles
+    return heading
+
+
+def names_a_column(cells: Sequence[str], mapping: TableMapping) -> bool:
+    """Returns whether a row has the header of times, or one that the options name."""
+    wanted = {folded(each) for each in (mapping.id, mapping.source_column, *mapping.time) if each}
+    names = {folded(each) for each in cells if not each.isdecimal()}
+    if wanted & names:
+        return True
+    return not (mapping.id or mapping.source_column) and any(map(TIME_HEADER.fullmatch, names))
+
+
+def is_exported_register(header: Sequence[str]) -> bool:
+    """Returns whether this is the header of the table of twins that an export writes."""
+    return tuple(header[: len(EXPORTED_COLUMNS)]) == EXPORTED_COLUMNS
+
+
+def names_relationships(cells: Sequence[str]) -> bool:
+    """Returns whether a row is the usual header of a table of relationships."""
+    names = set(map(folded, cells))
+    return {"source", "target"} <= names and not any(map(TIME_HEADER.fullmatch, names))
+
+
+def _ends_in_data(head: Sequence[Shape]) -> bool:
+    last = Counter(each.anchor for each in head[-HEAD_ROWS // 4 :])
+    anchor, count = last.most_common(1)[0]
+    return anchor not in (None, Anchor(NUMBER, 1)) and count > HEAD_ROWS // 5
+
+
+def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
+    """Returns a heading by the indexes of its header and of the first row of data."""
+    data = head[first:]
+    breaks = sum(len(re.findall(r"\r\n?|\n", str(each))) for each in head[-1].row[1])
+    first_line = data[0].line if data else head[-1].line + 1 + breaks
+    widths = Counter(each.width for each in data)
+    if header is None:
+        width = widths.most_common(1)[0][0]
+        return Heading([""] * width, {width}, first_line, list(head[:first]))
+    names = names_in(head[header])
+    # Either the header or the rows of data may end with spare separators.
+    width = max(widths, key=lambda it: (widths[it], it == len(names)), default=len(names))
+    spare = (cell for it in data if it.width == width for cell in it.row[1][len(names) :])
+    if any(names[width:]) or any(map(written, spare)):
+        width = len(names)
+    padded = [*names, *[""] * width][:width]
+    return Heading(padded, {width, len(names)}, first_line, list(head[:header]), head[header:first])
+
+
+def _of_register(head: Sequence[Shape], mapping: TableMapping) -> Heading:
+    if mapping.header_row == 0:
+        return _heading(head, None, 0)
+    fullest = max(len(each.filled) for each in head)
+    full = [i for i, row in enumerate(head) if 2 * len(row.filled) > fullest] or [0]
+    named = (
+        i
+        for i in full
+        if names_a_column(head[i].texts, mapping) or names_relationships(head[i].texts)
+    )
+    header = 0 if mapping.header_row else next(named, full[0])
+    names, wanted = head[header].texts, folded(mapping.id or mapping.source_column or "source")
+    key = next((i for i, it in enumerate(names) if wanted in (folded(it), str(i + 1))), None)
+    columns = range(len(names))
+
+    def is_units(row: Shape) -> bool:
+        has_no_id = key is not None and row.at(key) in ("", "-", "[-]")
+        return has_no_id and not row.has_data and 2 * row.unit_share(columns) >= 1
+
+    def is_types(row: Shape) -> bool:
+        return (
+            len(row.filled) > 1
+            and row.is_types(columns)
+            and row.is_types([key or 0])
+            and not row.label[0].isdigit()
+        )
+
+    below = [*takewhile(lambda it: is_units(it) or is_types(it) or it.is_rule, head[header + 1 :])]
+    heading = _heading(head, header, header + 1 + len(below))
+    heading.units = [each for each in below if is_units(each) and not each.is_rule]
+    heading.key = "" if key is None else names[key]
+    return heading
+
+
+def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Heading:
+    start = bool(mapping.header_row)
+    if not (data := find_data(head[start:])):
+        if mapping.header_row == 0:
+            return _heading(head, None, 0)
+        named = (i for i, row in enumerate(head) if names_a_column(row.texts, mapping))
+        index = 0 if start else next(named, 0)
+        return _heading(head, index, index + 1)
+    sure, anchor = data[0] + start, data[1]
+    above = Above(head, sure, anchor)
+    header = above.header(name, mapping) if mapping.header_row is None else 0 if start else None
+    first = above.first_data(header)
+    # The rows below another header, and footers, say nothing about this table's width.
+    run = list(takewhile(lambda it: it.anchor or len(it.filled) == 1, head[sure:]))
+    run = [each for each in run if each.anchor]
+    heading = _heading([*head[:sure], *run], header, first)
+    heading.anchor = anchor
+    if header is None:
+        return heading
+    _fit_width(heading, run, anchor)
+    if run[1:] and heading.widths.isdisjoint(each.width for each in run):
+        raise _misfit_header(name, head[header], run[0])
+    below = [
+        it
+        for it in head[header + 1 : first]
+        if it.width > 1 and not (it.is_rule or it.is_types(above.values))
+    ]
+    upper = list(takewhile(lambda it: it.width > 1, head[:header][: -HEADING_ROWS_MAX - 1 : -1]))
+    stated = [it for it in upper if UNIT_HEADER.fullmatch(it.at(0)) and above.covers(it)]
+    stated += [
+        it
+        for it in upper[:1]
+        if not it.at(anchor.column) and above.is_units(it) and any(text[1:] for text in it.filled)
+    ]
+    heading.units = [*filter(above.is_units, below), *stated[:1]]
+    heading.units += [it for it in below if it not in heading.units and not it.has_data]
+    if len(heading.header) <= head[header].width or not heading.header[-1]:
+        heading.header = completed_names(heading, upper, above.values, mapping)
+    return heading
+
+
+def _misfit_header(name: str, header: Shape, row: Shape) -> LedgerError:
+    doubts = Doubts(name)
+    doubts.add(
+        f"the header has {header.width} cells, and the rows have {row.width}: correct it, check"
+        " --separator, or add --header-row 0 to number the columns",
+        "header_row separator",
+        line=header.line,
+        answers=[FileAnswer("call the columns by their numbers", {"header_row": 0})],
+    )
+    return doubts.error()
+
+
+def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:
+    """Explains a header that has more or fewer cells than the rows, where that is safe."""
+    names, header = heading.header, heading.rows[0]
+    usual = Counter(each.width for each in data).most_common(1)[0][0]
+    row = next(each for each in data if each.width == usual)
+    if usual == len(names) + 1 and anchor.form == TIME:
+        if not header.names_times(0) and not anchor.column:
+            place = 0  # the times have no name
+        elif anchor.column and names_time(header.at(anchor.column - 1)):
+            place = 0  # the row numbers have none, as R writes them
+        elif row.forms[anchor.column + 1 :].startswith(TIME_OF_DAY) and not names_time(
+            header.at(anchor.column + 1)
+        ):
+            place = anchor.column + 1  # one name for the date and the time of day
+        else:
+            return
+        if not heading.rows[1:] and (place or anchor.column or "." in "".join(row.texts[1:])):
+            names.insert(place, "")
+            heading.widths = {usual}
+    elif 1 < usual < len(names) and len(data) > 1:
+        # "Date,Time" above one cell, or "Temp, °C" without quotes, would shift the other names.
+        times = [i for i, it in enumerate(header.texts) if TIME_HEADER.fullmatch(folded(it))]
+        is_shifted = any(row.forms[i : i + 1] == NUMBER for i in times)
+        if not is_shifted and not any(it[1:] and is_unit(it) for it in header.filled):
+            heading.widths.update(range(usual, len(names)))
+            heading.short_width = usual

@@ -1,0 +1,180 @@
+"""Reads a file whose heading changes as one table for each heading, in one pass."""
+
+import marshal
+import tempfile
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from itertools import chain, islice
+from typing import IO, Any, Final
+
+from twinledger.exchange.records import Record, SampleRun
+from twinledger.exchange.tables.columns import column_in
+from twinledger.exchange.tables.headings.body import Body, HeadedTable, Heading, rows_of
+from twinledger.exchange.tables.headings.header import find_heading
+from twinledger.exchange.tables.headings.shapes import Shape
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.row_counts import rows_read
+from twinledger.exchange.tables.table import BLOCK_CELLS, Block, Row, Table, quoted
+from twinledger.ledger.errors import Code, LedgerError
+
+PARTS_MAX: Final = 10_000
+LATER_PARTS: Final = "rows after the first part"
+_ROWS_AHEAD: Final = 20
+_NOTED_MAX: Final = 8
+_BY_COLUMN: Final = (
+    "time",
+    "column",
+    "ignore",
+    "text",
+    "number",
+    "unit",
+    "convert",
+    "rename",
+    "group_by",
+)
+
+
+def read_parts(
+    table: Table, mapping: TableMapping, read: Callable[[Table, TableMapping], Iterator[Record]]
+) -> Iterator[Record]:
+    """Yields what `read` makes of each part, as --parts says."""
+    if mapping.parts not in ("join", "apart", "first"):
+        detail = f"--parts takes join, apart or first, not {quoted(mapping.parts)}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    if not isinstance(table, HeadedTable):
+        yield from read(table, replace(mapping, parts=None))
+        return
+    heading, blocks = table.heading, table.unsorted
+    rows = _Rows(chain.from_iterable(map(rows_of, blocks())))
+    options = _Options(table, mapping)
+    for number in range(1, PARTS_MAX + 1):
+        body = Body(heading)
+        with tempfile.TemporaryFile(prefix="twinledger-import-") as spool:
+            _fill(spool, body, rows, len(heading.header))
+            part = table if number == 1 else _table(table, heading)
+            part = replace(part, blocks=partial(_spooled, spool))
+            is_alone = number == 1 and not body.next_part
+            if not is_alone and number <= _NOTED_MAX:
+                titles = f", below {quoted(' '.join(part.titles))}" if part.titles else ""
+                yield table.note(f"part {number} begins in line {heading.first_line}{titles}")
+            for record in read(part, options.of(part)):
+                if mapping.parts == "apart" and not is_alone and isinstance(record, SampleRun):
+                    record.series = f"part {number}/{record.series}"
+                yield record
+        rows.put_back([each.row for each in body.next_part])
+        if mapping.parts == "first":
+            yield from _left_out(table, rows, LATER_PARTS)
+        if mapping.parts == "first" or not body.next_part:
+            options.check_all_used()
+            return
+        head = list(islice(rows, len(body.next_part) + _ROWS_AHEAD))
+        heading = _next_heading(table.name, heading, body.next_part, head, mapping)
+        rows.put_back([each for each in head if each[0] >= heading.first_line])
+        above = (each for each in head if each[0] < heading.first_line)
+        yield from _left_out(table, above, "rows of a further heading")
+    detail = f"{table.name} has more than the limit of {PARTS_MAX:,} parts"
+    raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+
+class _Rows:
+    """The rows of a file. Those that were read ahead can be put back."""
+
+    def __init__(self, rows: Iterator[Row]) -> None:
+        self._rows, self._ahead = rows, deque[Row]()
+
+    def __iter__(self) -> "_Rows":
+        return self
+
+    def __next__(self) -> Row:
+        return self._ahead.popleft() if self._ahead else next(self._rows)
+
+    def put_back(self, rows: list[Row]) -> None:
+        self._ahead.extendleft(reversed(rows))
+
+
+class _Options:
+    """Gives each part the options for the columns that it has."""
+
+    def __init__(self, first: Table, mapping: TableMapping) -> None:
+        self._first, self._mapping = first, mapping
+        self._unused = {(key, it) for key in _BY_COLUMN for it in getattr(mapping, key)}
+
+    def of(self, part: Table) -> TableMapping:
+        kept = {
+            key: tuple(it for it in getattr(self._mapping, key) if self._applies(part, it))
+            for key in _BY_COLUMN
+        }
+        self._unused -= {(key, it) for key in kept for it in kept[key]}
+        kept["column"] = kept["column"] or self._mapping.column  # none would mean all
+        return TableMapping.of(self._mapping.given() | kept | {"parts": None})
+
+    def check_all_used(self) -> None:
+        if self._unused:
+            key, text = min(self._unused)
+            detail = (
+                f"{self._first.name} has no column for --{key.replace('_', '-')} {quoted(text)}"
+            )
+            raise LedgerError(Code.BAD_REQUEST, detail)
+
+    def _applies(self, part: Table, text: str) -> bool:
+        wanted = column_in(part, text)[0]
+        if (index := part.find(wanted)) is None:
+            return text.startswith("*") or bool(self._mapping.series_column)
+        name, first = part.header[index], self._first.header[index : index + 1]
+        if wanted.isdecimal() and part.reference(index) != wanted and [name] != list(first):
+            detail = f"{part.name}: column {wanted} differs between the parts; give its name"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return True
+
+
+def _fill(spool: IO[bytes], body: Body, rows: _Rows, width: int) -> None:
+    while not body.next_part and (row := next(rows, None)):
+        _write(spool, body.sort(chain([row], islice(rows, BLOCK_CELLS // width))))
+    _write(spool, body.end())
+
+
+def _write(spool: IO[bytes], block: Block) -> None:
+    if block.lines or block.misfits or block.remarks:
+        raw = marshal.dumps(list[Any](block))
+        spool.write(len(raw).to_bytes(8) + raw)
+
+
+def _spooled(spool: IO[bytes]) -> Iterator[Block]:
+    position = spool.seek(0)
+    while size := int.from_bytes(spool.read(8)):
+        yield Block(*marshal.loads(spool.read(size)))  # noqa: S302 - written by `_write`
+        position = spool.seek(position + 8 + size)  # another pass may have run meanwhile
+
+
+def _table(first: Table, heading: Heading) -> Table:
+    own = heading.table(first.name, first.blocks, first.remarks)
+    own.separator, own.titles = first.separator, own.titles or first.titles
+    return own
+
+
+def _next_heading(
+    name: str, last: Heading, start: list[Shape], head: list[Row], mapping: TableMapping
+) -> Heading:
+    """Returns a part's heading. Below a title or units alone, the last header still holds."""
+    *above, first = start
+    like = [it.line for it in above if last.rows and it.label == last.rows[0].label]
+    columns = range(1, len(first.texts))
+    units = [it for it in above if 2 * it.unit_share(columns) >= 1 and not it.names_times(0)]
+    labels = {each.label for each in last.titles}
+    if not like and all(len(it.filled) == 1 or it in units or it.label in labels for it in above):
+        titles = [each for each in above if each not in units] or last.titles
+        rows = [*last.rows[:1], *units] if units else last.rows
+        return replace(
+            last, first_line=first.line, titles=titles, rows=rows, units=units or last.units
+        )
+    end = next(
+        (i for i in range(len(start), len(head)) if Shape(head[i]).anchor != first.anchor), None
+    )
+    return find_heading(name, head[:end], replace(mapping, header_row=like[-1] if like else None))
+
+
+def _left_out(table: Table, rows: Iterator[Row], kind: str) -> Iterator[Record]:
+    for row in rows:
+        yield from rows_read(table, Block([], [], remarks=[(row, kind)]), 0)

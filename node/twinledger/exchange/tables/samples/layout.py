@@ -1,0 +1,340 @@
+"""Decides what each column of a table of samples is for."""
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.columns import Columns, is_from_mirror
+from twinledger.exchange.tables.headings.shapes import (
+    NUMBER,
+    TIME,
+    TIME_OF_DAY,
+    UNIT_HEADER,
+    form_of,
+    is_unit,
+)
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.samples.qualities import take_quality
+from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
+from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
+from twinledger.exchange.tables.time_headers import words
+from twinledger.exchange.tables.times.time_columns import take_times
+from twinledger.exchange.tables.times.time_parts import time_option
+from twinledger.inputs.dates import looks_like_time
+from twinledger.inputs.numerals import numeral_of
+
+_OR_REGISTER: Final = "; a register of twins needs --id COL"
+_ADVISED_MAX: Final = 8
+
+
+@dataclass(slots=True)
+class Layout:
+    """The columns of a table of samples, by index.
+
+    Attributes:
+        times: The time, or its parts.
+        values: The series' name for each column of values. A long table has one such column.
+        twin: The column with each row's twin.
+        series: The column with each row's series or tag, which makes the table long.
+        quality: The column with each row's quality.
+        groups: The columns whose cells come before the name of each series.
+        units: The column with each row's unit, by its column of values.
+        new_names: What --rename calls the series that are no columns.
+        unused: The columns that are left out although no option says so.
+        notes: Sentences about the other columns that are left out.
+    """
+
+    times: list[int] = field(default_factory=list)
+    values: dict[int, str] = field(default_factory=dict)
+    twin: int | None = None
+    series: int | None = None
+    quality: int | None = None
+    groups: list[int] = field(default_factory=list)
+    units: dict[int, int] = field(default_factory=dict)
+    new_names: dict[str, str] = field(default_factory=dict)
+    unused: list[int] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+def find_layout(
+    table: Table, first: Block, mapping: TableMapping, doubts: Doubts, one_series: str | None
+) -> Layout:
+    """Returns the layout, given the first block. It is incomplete if there are doubts.
+
+    `one_series` is the name of the only series that is wanted.
+    """
+    columns = Columns(table, first, mapping, doubts)
+    layout = Layout(
+        times=[columns.take(time_option(table, each)[0], "--time") for each in mapping.time],
+        twin=columns.take_optional(mapping.twin_column, "--twin-column"),
+        series=columns.take_optional(mapping.series_column, "--series-column"),
+        quality=columns.take_optional(mapping.quality, "--quality"),
+        groups=[columns.take(each, "--group-by") for each in mapping.group_by],
+        new_names=columns.series_names,
+        notes=columns.notes,
+    )
+    value = columns.take_optional(mapping.value_column, "--value-column")
+    chosen = columns.take_chosen() | ({} if value is None else {value: columns.name(value)})
+    is_pair = one_series is not None and len(table.header) == len(("time", "value"))
+    if is_pair and not layout.times and columns.mostly(looks_like_time, [0]):
+        layout.times = [columns.take("1", "--time")]  # its values may look like times too
+    advice = _OR_REGISTER if one_series is None else ""
+    layout.times = layout.times or take_times(table, columns, mapping, doubts, advice)
+    if not layout.times:
+        return layout
+    if not is_pair:
+        _take_usual(table, columns, mapping, layout, chosen)
+        layout.quality = take_quality(
+            table,
+            columns,
+            mapping,
+            doubts,
+            is_long=layout.series is not None,
+            has_values=bool(chosen),
+        )
+    units = _take_units(table, columns, layout)
+    if not is_from_mirror(table):
+        _take_sensors(table, first, columns, mapping, layout, doubts, chosen, one_series)
+    if layout.series is not None:
+        _take_long_values(table, columns, layout, chosen, doubts)
+    else:
+        _take_wide_values(columns, layout, chosen, one_series)
+        if not mapping.column and not (mapping.value_column and mapping.series):
+            _check_own_times(table, layout, doubts)
+        _name_series(table, columns, mapping, layout, doubts, one_series)
+        for wanted in () if layout.groups else layout.new_names:
+            table.index(wanted, "--rename")
+    if one_series is None:
+        _check_twin(table, mapping, layout, doubts)
+    layout.units = _units_by_value(table, columns, layout, units)
+    layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
+    return layout
+
+
+def _is_time(cell: str) -> bool:
+    return form_of(cell) in (TIME, TIME_OF_DAY)
+
+
+def _take_units(table: Table, columns: Columns, layout: Layout) -> list[int]:
+    """Takes the columns of units. A "unit" may also be a part of a plant."""
+    free = sorted({*columns.free, *layout.groups} - columns.typed())
+    named = [each for each in free if UNIT_HEADER.fullmatch(table.header[each])]
+    units = columns.mostly(lambda it: is_unit(it) and form_of(it) != NUMBER, named)
+    is_long = layout.series is not None or any(VALUE.fullmatch(words(it)) for it in table.header)
+    for index in named:
+        cells = {*columns.cells(index)}
+        # Next to A, the letter B is a part of a plant, and not the byte.
+        if cells & {*"BDEGHT"} and all(len(each) == 1 for each in cells):
+            units = [each for each in units if each != index]
+        elif is_long and index not in units and not any(it[-1].isdigit() for it in cells):
+            units.append(index)
+    for each in units:
+        columns.free.pop(each, None)
+    return sorted(units)
+
+
+def _units_by_value(
+    table: Table, columns: Columns, layout: Layout, units: list[int]
+) -> dict[int, int]:
+    """A column of units belongs to the values that it names, or else to those beside it."""
+    if not units:
+        return {}
+    headers = list(map(words, table.header))
+    numeric = columns.mostly(numeral_of, {*range(len(headers))} - {*layout.times, *units})
+    is_before = units[0] - 1 not in numeric
+    result: dict[int, int] = {}
+    for unit in units:
+        owners = [
+            i for i in numeric if headers[i] and headers[i] == headers[unit].rpartition(" ")[0]
+        ]
+        if not units[1:]:
+            owners += [
+                i for i in layout.values if VALUE.fullmatch(headers[i]) or len(layout.values) == 1
+            ]
+        result.setdefault(owners[0] if owners else unit + 1 if is_before else unit - 1, unit)
+    return {value: unit for value, unit in result.items() if value in layout.values}
+
+
+def _take_sensors(
+    table: Table,
+    first: Block,
+    columns: Columns,
+    mapping: TableMapping,
+    layout: Layout,
+    doubts: Doubts,
+    chosen: dict[int, str],
+    one_series: str | None,
+) -> None:
+    is_chosen = bool(mapping.column or mapping.series or one_series or layout.series is not None)
+    values = sorted({*columns.free, *chosen} - {*columns.mostly(_is_time, columns.free)})
+    keys = [each for each in (layout.twin, layout.series, *layout.groups) if each is not None]
+    declared = {*columns.typed(), *chosen, *(values if "*" in mapping.text and not chosen else ())}
+    search = SensorSearch(table, columns, values, is_chosen=is_chosen or bool(layout.groups))
+    sensors = search.find(first, layout.times, keys, declared)
+    has_twin = mapping.twin or layout.twin is not None
+    if sensors.columns and (is_chosen or not (sensors.is_certain and has_twin)):
+        ask_for_sensors(table, sensors, mapping, doubts, is_one_series=one_series is not None)
+    layout.groups += sensors.columns
+    if layout.groups:
+        layout.notes.append(f"each name in {table.labels(layout.groups)} has series of its own")
+    if sensors.constant:
+        names = listed(f"{table.label(i)} = {quoted(it)}" for i, it in sensors.constant.items())
+        layout.notes.append(f"the same in every row, and left out: {names}")
+    for each in (*sensors.columns, *sensors.constant):
+        del columns.free[each]
+
+
+def _take_usual(
+    table: Table, columns: Columns, mapping: TableMapping, layout: Layout, chosen: dict[int, str]
+) -> None:
+    """Takes the columns that their headers explain."""
+    if layout.twin is None:
+        layout.twin = columns.take_usual("twin", "twin id")
+    has_value = mapping.value_column or any(
+        folded(table.header[i]) == "value" for i in columns.free
+    )
+    if layout.series is None and (has_value or chosen):
+        layout.series = columns.take_usual("series", "tag", "tagname", "tag name")
+    if not chosen and (layout.series is not None or is_from_mirror(table)):
+        value = columns.take_usual("value")
+        chosen.update({} if value is None else {value: columns.name(value)})
+
+
+def _take_long_values(
+    table: Table,
+    columns: Columns,
+    layout: Layout,
+    chosen: dict[int, str],
+    doubts: Doubts,
+) -> None:
+    candidates = list(chosen) or [each for each in columns.free if columns.cells(each)]
+    if len(candidates) == 1:
+        layout.values = {candidates[0]: ""}
+        columns.free.pop(candidates[0], None)
+    else:
+        series = table.reference(layout.series or 0)
+        every = FileAnswer("all of them", {"series_column": None, "group_by": series}, is_safe=True)
+        doubts.add(
+            f"the values may be in the columns {table.labels(candidates)}: add --value-column with"
+            " one of them, or take all with --group-by in place of --series-column",
+            "value_column group_by series_column",
+            answers=[
+                every,
+                *(
+                    FileAnswer(
+                        f"only {quoted(table.header[i])}", {"value_column": table.reference(i)}
+                    )
+                    for i in candidates[:_ADVISED_MAX]
+                ),
+            ],
+        )
+
+
+def _take_wide_values(
+    columns: Columns, layout: Layout, chosen: dict[int, str], one_series: str | None
+) -> None:
+    if one_series is not None and not chosen:
+        index = columns.take_usual(folded(one_series), "value")
+        chosen = {} if index is None else {index: one_series}
+    if not chosen and len(columns.free) > 1:
+        layout.unused = columns.mostly(looks_like_time, columns.free)
+        for each in layout.unused:
+            del columns.free[each]
+    layout.values = columns.take_rest(chosen)
+
+
+def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
+    """Adds a doubt if the table may be several side by side, each with its own times."""
+    times = sorted((layout.times[0], *layout.unused))
+    first = next((each for each in sorted(layout.values) if each > times[0]), None)
+    if first is not None and any(first < each < max(layout.values) for each in times):
+        doubts.add(
+            f"each of the columns {table.labels(times)} may hold the times of the values beside it:"
+            " import one at a time with --time COL and --column COL, or add --ignore"
+            f" {table.label(layout.unused[0])}",
+            "time column ignore",
+            answers=[
+                FileAnswer(
+                    f"all values are of the time in {table.label(layout.times[0])}",
+                    {"ignore": list(map(table.reference, layout.unused))},
+                )
+            ],
+        )
+
+
+def _name_series(
+    table: Table,
+    columns: Columns,
+    mapping: TableMapping,
+    layout: Layout,
+    doubts: Doubts,
+    one_series: str | None,
+) -> None:
+    name = mapping.series if one_series is None else one_series
+    if not layout.values and one_series is None:
+        doubts.add("there is no column of values: check --separator", "separator")
+    elif name is None:
+        if len(layout.values) == 1 and not any(layout.values.values()):
+            doubts.add(
+                "the column of values has no name: add --series NAME",
+                "series",
+                answers=[FileAnswer("name the series", {"series": "NAME"}, "NAME")],
+            )
+        else:
+            columns.check_names(layout.values)
+        plain = [i for i, it in layout.values.items() if VALUE.fullmatch(words(it))]
+        if (
+            layout.groups
+            and plain
+            and (len(layout.values) == 1 or not STATE.search(words(layout.values[plain[0]])))
+        ):
+            layout.values[plain[0]] = ""  # the sensor's name says more
+    elif len(layout.values) > 1:
+        sentence = f"one series cannot take the columns {table.labels(layout.values)}"
+        doubts.add(
+            f"{sentence}: choose one with --column COL",
+            "column",
+            answers=[
+                FileAnswer(quoted(table.header[i] or i + 1), {"column": table.reference(i)})
+                for i in list(layout.values)[:_ADVISED_MAX]
+            ],
+        )
+    else:
+        layout.values = dict.fromkeys(layout.values, name)
+
+
+def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Doubts) -> None:
+    if layout.twin is None and not mapping.twin and not mapping.tags:
+        doubts.add(
+            "nothing says whose samples these are: add --twin NAME, --twin-column COL or --tags"
+            f" FILE{_OR_REGISTER}",
+            "twin twin_column tags id",
+            answers=[FileAnswer("those of one twin", {"twin": "NAME"}, "NAME")],
+        )
+    for option, is_given, column in (
+        ("--twin", mapping.twin, layout.twin),
+        ("--tags", mapping.tags, layout.twin),
+        ("--series", mapping.series, layout.series),
+    ):
+        if is_given and column is not None:
+            label = table.label(column)
+            doubts.add(
+                f"{option} contradicts the column {label}: drop it, or add --group-by {label}",
+                "group_by",
+                answers=[
+                    FileAnswer(f"the column {label} decides", {option[2:]: None}),
+                    FileAnswer(
+                        "each name in it has series of its own",
+                        {
+                            "group_by": table.reference(column),
+                            "series_column" if option == "--series" else "twin_column": None,
+                        },
+                    ),
+                ],
+            )
+    if mapping.twin and mapping.tags:
+        doubts.add(
+            "--twin contradicts --tags, which names each tag's twin: drop one of them",
+            "twin tags",
+            answers=[FileAnswer("the tags decide", {"twin": None})],
+        )

@@ -1,0 +1,148 @@
+"""Decides whether the day, the month or the year comes first in a table's dates.
+
+The evidence, the strongest first: dates that only one order can read, the steps between the rows,
+a pattern that the file states, and the custom that 1.2.2026 has the day first.
+"""
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Final
+
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.table import quoted
+from twinledger.inputs.dates import (
+    ORDERS,
+    UnknownOrderError,
+    clock_in,
+    date_in,
+    parse_clock,
+    parse_date,
+)
+from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
+from twinledger.ledger.limits import DAY_US, HOUR_US
+
+FIRST: Final = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
+_DATES_MAX: Final = 100_000
+_MONTH_DAYS: Final = range(28, 32)
+_MONTHS: Final = 12
+
+
+@dataclass(slots=True)
+class _Date:
+    """A date's first row, its number of days since 1970 in each order, and its rows' hours."""
+
+    line: int
+    text: str
+    days: dict[str, int]
+    hours: set[int] = field(default_factory=set)
+
+
+def find_order(
+    blocks: Iterable[tuple[Sequence[int], Sequence[str]]], stated: str | None, doubts: Doubts
+) -> tuple[str, str]:
+    """Returns the order and its reason, given all lines and times. It may add a doubt."""
+    by_text = _dates_in(blocks)
+    dates = [each for each in by_text.values() if each.days]
+    is_short = any(it.days and not re.search(r"\d{4}", text) for text, it in by_text.items())
+    fitting = [it for it in ORDERS if all(it in each.days for each in dates)]
+    if fitting and all(len({each.days[it] for it in fitting}) == 1 for each in dates):
+        return fitting[0], ""
+    if proven := _by_steps(dates, fitting):
+        return proven, "as the steps between the rows show"
+    if stated in fitting:
+        return stated or "", "as the file says"
+    if fitting and not is_short and all("." in text for text, it in by_text.items() if it.days):
+        return "dmy", "as is usual with dots"
+    return _ask(dates, fitting, doubts, is_short=is_short), ""
+
+
+def _dates_in(blocks: Iterable[tuple[Sequence[int], Sequence[str]]]) -> dict[str, _Date]:
+    dates: dict[str, _Date] = {}
+    is_open = True
+    for lines, texts in blocks:
+        for line, text in zip(lines, map(str.strip, texts), strict=True):
+            if (day := date_in(text)) not in dates and len(dates) < _DATES_MAX:
+                dates[day] = _Date(line, text, _readings(day))
+                is_open = is_open and len(dates[day].days) != 1
+            if is_open and day in dates and (clock := parse_clock(clock_in(text))):
+                dates[day].hours.add(clock.clock_us // HOUR_US)
+    return dates
+
+
+def _readings(day: str) -> dict[str, int]:
+    """Returns the valid readings of a date whose order is open."""
+    readings: dict[str, int] = {}
+    try:
+        if day:
+            parse_date(day, None)
+    except UnknownOrderError:
+        may_begin_with_year = day[:2].isdigit() and not re.search(r"\d{4}", day)
+        for order in ORDERS if may_begin_with_year else ("dmy", "mdy"):
+            if order != "mdy" or not any(map(str.isalpha, day)):
+                with suppress(ValueError):
+                    readings[order] = parse_date(day, order) // DAY_US
+    except ValueError:
+        pass
+    return readings
+
+
+def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
+    """Returns the only order in which the dates follow each other as a logger writes them."""
+    if len(dates) == 1:
+        return None
+    steps = {it: [b.days[it] - a.days[it] for a, b in pairwise(dates)] for it in fitting}
+    daily = [it for it in fitting if 5 * sum(abs(n) == 1 for n in steps[it]) >= 4 * len(steps[it])]
+    monthly = [it for it in fitting if all(abs(n) in _MONTH_DAYS for n in steps[it])]
+    if len(monthly) == 1 and len(dates) > _MONTHS:
+        return monthly[0]
+    if len(daily) != 1:
+        return None
+    # Twelve dates may be a typical day of each month.
+    if _runs_through_midnight(dates, steps[daily[0]]):
+        return None if monthly and len(dates) == _MONTHS else daily[0]
+    # Days in a row may be months or years in another order, unless they pass a month's end.
+    months = {(WALL_EPOCH + it.days[daily[0]] * DAY_US * MICROSECOND).month for it in dates}
+    is_continuous = max(map(abs, steps[daily[0]])) < _MONTH_DAYS.start
+    return daily[0] if len(months) > 1 and is_continuous else None
+
+
+def _runs_through_midnight(dates: Sequence[_Date], steps: Sequence[int]) -> bool:
+    for pair, step in zip(pairwise(dates), steps, strict=True):
+        if abs(step) == 1 and all(each.hours for each in pair):
+            before, after = (sorted(each.hours) for each in pair[::step])
+            usual = max((b - a for it in (before, after) for a, b in pairwise(it)), default=1)
+            if after[0] + 24 - before[-1] <= min(usual, 6):
+                return True
+    return False
+
+
+def _ask(dates: Sequence[_Date], fitting: list[str], doubts: Doubts, *, is_short: bool) -> str:
+    example = next((it for it in dates if len(set(it.days.values())) > 1), dates[0])
+    problem = "has a year of two digits" if is_short else "may have the day or the month first"
+    if not fitting:
+        problem = "is among dates with the day first and others with the month first"
+    orders = fitting or ["dmy", "mdy"]
+    is_american = example.text.lower().endswith(("am", "pm"))
+
+    def unlikelihood(order: str) -> tuple[int, bool, int, bool]:
+        days = [each.days[order] for each in dates if order in each.days] or [0]
+        firsts = {(WALL_EPOCH + it * DAY_US * MICROSECOND).day for it in days} == {1}
+        is_monthly = firsts and len(days) > 1 and len(example.hours) <= 1
+        return -len(days), not is_monthly, max(days) - min(days), is_american and order != "mdy"
+
+    def label(order: str) -> str:
+        if order not in example.days:
+            return FIRST[order]
+        return f"{FIRST[order]}: {(WALL_EPOCH + example.days[order] * DAY_US * MICROSECOND).date()}"
+
+    ranked = sorted(orders, key=unlikelihood)
+    doubts.add(
+        f"{quoted(example.text)} {problem}: add --time-format {' or --time-format '.join(orders)}",
+        "time_format",
+        line=example.line,
+        answers=[FileAnswer(label(each), {"time_format": each}) for each in ranked],
+    )
+    return ranked[0]  # to find the other doubts

@@ -1,0 +1,346 @@
+"""Reads the columns of times of a table of samples."""
+
+import re
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from decimal import Decimal
+from itertools import repeat
+from operator import sub
+from typing import Final, NamedTuple
+
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
+from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Block, Table, argument, quoted
+from twinledger.exchange.tables.time_headers import order_in
+from twinledger.exchange.tables.times.date_order import FIRST, find_order
+from twinledger.exchange.tables.times.elapsed import ask_for_start
+from twinledger.exchange.tables.times.local_clocks import LocalClocks
+from twinledger.exchange.tables.times.midnights import Midnights
+from twinledger.exchange.tables.times.stated_zones import NAME_AFTER_TIME
+from twinledger.exchange.tables.times.time_numbers import likely_formats
+from twinledger.exchange.tables.times.time_parts import NEXT_DAY, ODD_DAY, TimeParts, heading_of
+from twinledger.exchange.tables.times.zones import RepeatedHours, offset_name
+from twinledger.inputs.dates import (
+    CALENDAR_US,
+    ORDERS,
+    UnknownOrderError,
+    check_pattern,
+    iso_times,
+    parse_date_and_clock,
+    patterned_time,
+    spreadsheet_time,
+)
+from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.times import UNITS_NS, Time, counted_ns
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+
+NO_TIME: Final = advising(
+    "times that cannot be read; --time-format takes their pattern", "time_format"
+)
+SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
+REPEATED_TIME: Final = advising(
+    "times in the hour that autumn repeats, where the order of the rows does not tell which of the"
+    " two is meant; add the offset to them, or give --zone an offset if the clock never changes",
+    "zone",
+)
+BEYOND_DAY: Final = advising("intervals after the end of their day; check --zone", "zone")
+EARLY_TIME: Final = advising(
+    "numbers that give a time before 1973; check --time-format, or import them with --start",
+    "time_format start",
+)
+
+_NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
+_MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
+"""From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
+_CHARACTERS_MAX: Final = 200
+_EARLIEST_US: Final = 10**14
+_NANOSECONDS: Final = re.compile(r":\d\d[.,]\d{6}0*[1-9]")
+
+
+class Times(NamedTuple):
+    """The times of a block's rows.
+
+    Attributes:
+        times_us: The time of each row; 0 where it has none.
+        faults: The cause and the text for each row without a time, by its index.
+    """
+
+    times_us: list[int]
+    faults: dict[int, tuple[str, str]]
+
+
+class TimeReader:
+    """Reads the times of a table, block by block.
+
+    Attributes:
+        has_local_times: Whether a time without an offset was read.
+        has_nanoseconds: Whether a time was cut to microseconds.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        first: Block,
+        columns: Sequence[int],
+        mapping: TableMapping,
+        doubts: Doubts,
+        keys_of: Callable[[Block], Iterable[Hashable]],
+        *,
+        values: Iterable[int] = (),
+        is_one_series: bool = False,
+    ) -> None:
+        """Takes the columns of times, and `keys_of`, which names the series of a block's rows.
+
+        `first` is the table's first block, and `values` are its columns of values.
+        With `is_one_series`, times without a zone are UTC and long numbers are microseconds.
+        """
+        self._table, self._columns, self._doubts, self._keys_of = table, columns, doubts, keys_of
+        if mapping.time_format not in (None, "excel", *ORDERS, *UNITS_NS):
+            check_pattern(mapping.time_format or "")
+        self._parts = parts = TimeParts(table, first, columns, mapping, doubts)
+        self._format, self._values = parts.format, list(values)
+        self._order = self._format if self._format in ORDERS else None
+        self._order_reason = ""
+        if len(columns) == 1 and not (self._format or parts.has_numbers or is_one_series):
+            ask_for_start(table, first, columns[0], doubts)
+        self._is_one_series = is_one_series
+        self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
+        self._zone = self._clocks.zone
+        self._passes: dict[int, int] | None = None
+        self._midnight_ends_day = parts.is_marked("end")
+        is_open = parts.clock_columns and not (parts.is_marked("start") or parts.is_marked("end"))
+        self._midnights = Midnights(parts, doubts) if is_open else None
+        self.has_local_times = self.has_nanoseconds = self._has_exact_times = False
+
+    @property
+    def is_utc_assumed(self) -> bool:
+        """Whether a time was read as UTC although nothing says so."""
+        return self.has_local_times and not self._clocks.is_known
+
+    def remarks(self) -> list[str]:
+        """Returns how the times were read so far, as parts of a sentence."""
+        order = [FIRST.get(self._order or "", ""), self._order_reason]
+        remarks = [*self._parts.remarks, *filter(None, order), *self._clocks.abbreviations]
+        if self._midnight_ends_day:
+            remarks.append("00:00 ends its day")
+        if self.has_local_times and not self.is_utc_assumed:
+            remarks += self._clocks.remarks()
+        elif self._clocks.is_given and self._has_exact_times:
+            remarks.append("times have their own offset, so --zone is not used for them")
+        return remarks
+
+    def notes(self) -> list[str]:
+        """Returns what else the user should know, as sentences."""
+        cut = ["times are cut to whole microseconds"] if self.has_nanoseconds else []
+        return cut + self._clocks.warnings
+
+    def is_padding(self, block: Block, index: int, cause: str) -> bool:
+        """Returns whether a row without a time is empty, or only fills up its day."""
+        if cause not in (SKIPPED_TIME, REPEATED_TIME, BEYOND_DAY):
+            return not any(map(written, block.row(index)[1]))
+        cells = (written(block.columns[each][index]).lower() for each in self._values)
+        zeros = "0.," if cause is BEYOND_DAY else ""
+        return all(each.strip(zeros) in GAPS_AMONG_NUMBERS for each in cells)
+
+    def read(self, block: Block) -> Times:
+        """Returns the times of a block's rows."""
+        times = self._times_of(block)
+        if self._midnights:
+            self._midnights.check(block, self._keys_of(block), times.times_us)
+        return times
+
+    def _times_of(self, block: Block) -> Times:
+        texts = self._parts.texts(block)
+        exact, local, causes = self._parsed(texts, block.lines)
+        self._has_exact_times |= bool(exact)
+        if local:
+            self._need_zone(next(iter(local)), texts, block.lines)
+            changing = self._place(local, exact)
+        else:
+            changing = {}
+        if not changing and not causes:
+            return Times(list(map(exact.__getitem__, texts)), {})
+        times = Times(list(map(exact.get, texts, repeat(0))), {})
+        for index, text in enumerate(texts):
+            if text in causes:
+                times.faults[index] = causes[text], text
+            elif text in changing:
+                offsets = self._zone.offsets(changing[text])
+                if offsets[0] < offsets[1]:
+                    times.faults[index] = SKIPPED_TIME, text
+                elif (which := self._pass_of(block.lines[index])) is None:
+                    times.faults[index] = REPEATED_TIME, text
+                else:
+                    times.times_us[index] = changing[text] - offsets[which]
+        if changing and not self._parts.is_marked("local"):
+            self._check_spring(block, [local.get(each) for each in texts], times)
+        return times
+
+    def _check_spring(self, block: Block, clocks_us: Sequence[int | None], times: Times) -> None:
+        """Adds a doubt if readings run through a skipped hour: all summer would be an hour off."""
+        skipped = {
+            clocks_us[index] or 0: index
+            for index, (cause, _) in times.faults.items()
+            if cause is SKIPPED_TIME
+            and any(numeral_of(written(block.columns[it][index])) for it in self._values)
+        }
+        if not skipped:
+            return
+        first_us = min(skipped)
+        near = {it for it in clocks_us if it and abs(it - first_us) <= HOUR_US}
+        if len(near & skipped.keys()) > 1 or min(near) < first_us < max(near):
+            offsets = list(map(offset_name, self._zone.offsets(first_us)))
+            local = self._parts.option(self._columns[0], "local")
+            self._doubts.add(
+                f"the readings go on through the hour that {self._zone.name} skips, so this clock"
+                f" does not change in spring: use --zone {offsets[0]} if it keeps standard time, or"
+                f" add {' '.join(f'--time {argument(it)}' for it in local)} if it does change",
+                "zone time",
+                topic="--zone",
+                line=block.lines[skipped[first_us]],
+                answers=[
+                    FileAnswer("the clock keeps standard time all year", {"zone": offsets[0]}),
+                    FileAnswer("the clock keeps summer time all year", {"zone": offsets[1]}),
+                    FileAnswer("the clock changes, and these rows are wrong", {"time": local}),
+                ],
+            )
+
+    def _parsed(
+        self, texts: Sequence[str], lines: Sequence[int]
+    ) -> tuple[dict[str, int], dict[str, int], dict[str, str]]:
+        """Returns by text the times in UTC, the local times, and why the others are none."""
+        distinct = list(dict.fromkeys(texts))
+        may_be_iso = self._format in (None, *ORDERS) and not self._midnight_ends_day
+        if may_be_iso and (iso := iso_times(distinct)):
+            times, has_zone = iso
+            return (times, {}, {}) if has_zone else ({}, times, {})
+        exact: dict[str, int] = {}
+        local: dict[str, int] = {}
+        causes: dict[str, str] = {}
+        self.has_nanoseconds |= bool(_NANOSECONDS.search("\n".join(distinct)))
+        has_asked = False
+        for text in distinct:
+            try:
+                time = self._time(text.strip())
+            except _BareNumberError:
+                causes[text] = NO_TIME
+                if not has_asked:
+                    self._ask_for_unit(text, lines[texts.index(text)])
+                has_asked = True
+            except (ValueError, ArithmeticError) as error:
+                causes[text] = next(
+                    (it for it in (EARLY_TIME, BEYOND_DAY) if it in error.args), NO_TIME
+                )
+            else:
+                if self._midnight_ends_day and not time.clock_us % DAY_US and "24:00" not in text:
+                    time = Time(time.clock_us + DAY_US, time.offset_us)
+                if time.clock_us not in CALENDAR_US:
+                    causes[text] = NO_TIME
+                elif time.offset_us is None:
+                    local[text] = time.clock_us
+                else:
+                    exact[text] = time.clock_us - time.offset_us
+        return exact, local, causes
+
+    def _time(self, text: str) -> Time:
+        form = self._format
+        if form and "%" in form:
+            return patterned_time(text, form)
+        if not _NUMBER.fullmatch(text):
+            return self._spelled_time(text)
+        if form == "excel":
+            time = spreadsheet_time(Decimal(text.replace(",", ".")))
+            if time.clock_us < _EARLIEST_US:
+                raise ValueError(EARLY_TIME)
+            return time
+        if form in UNITS_NS:
+            number = int(text) if text.isdigit() else Decimal(text.replace(",", "."))
+            time_us, rest_ns = divmod(counted_ns(number, form), 1000)
+            self.has_nanoseconds |= bool(rest_ns)
+            if time_us < _EARLIEST_US and form != "us":
+                raise ValueError(EARLY_TIME)
+            return Time(time_us, 0)
+        if self._is_one_series and _MICROSECONDS.fullmatch(text):
+            return Time(int(text), 0)
+        raise _BareNumberError
+
+    def _spelled_time(self, text: str) -> Time:
+        if ":" not in text[-3:] and len(text) < _CHARACTERS_MAX:
+            if text.endswith(NEXT_DAY):
+                return Time(self._spelled_time(text.removesuffix(NEXT_DAY)).clock_us + DAY_US)
+            if odd := ODD_DAY.fullmatch(text):
+                return self._time_on_odd_day(odd[1], odd[2], int(odd[3]), int(odd[4]))
+            if named := NAME_AFTER_TIME.search(text):
+                time = self._spelled_time(text[: named.start()] + (named[2] or ""))
+                return self._clocks.named(time, named[1])
+        try:
+            return parse_date_and_clock(text, self._order)
+        except UnknownOrderError:
+            table = self._table
+            headings = " ".join(heading_of(table, each) for each in self._columns)
+            stated = order_in(headings) or order_in(" ".join(table.titles))
+            blocks = ((each.lines, self._parts.texts(each)) for each in table.blocks())
+            self._order, self._order_reason = find_order(blocks, stated, self._doubts)
+            return parse_date_and_clock(text, self._order)
+
+    def _time_on_odd_day(self, day: str, clock: str, minute: int, hours: int) -> Time:
+        start_us = self._spelled_time(day).clock_us
+        before_us, after_us = (self._zone.offsets(it)[0] for it in (start_us, start_us + DAY_US))
+        if DAY_US + before_us - after_us == hours * HOUR_US:
+            self.has_local_times = True
+            return Time(start_us + minute * 60 * SECOND_US, before_us)
+        if clock.endswith("?"):
+            raise ValueError(BEYOND_DAY)
+        return self._spelled_time(f"{day} {clock}")
+
+    def _ask_for_unit(self, text: str, line: int) -> None:
+        text = text.strip()
+        likely = likely_formats(text)
+        self._doubts.add(
+            f"the time {quoted(text)} is a bare number, which may be a date, or count days or"
+            " milliseconds instead of seconds: add --time-format with s, ms, us, ns, excel or a"
+            " pattern" + "".join(f", probably --time-format {it}" for it in list(likely)[:1]),
+            "time_format",
+            topic="--time-format",
+            line=line,
+            answers=[
+                FileAnswer(f"it is {time}", {"time_format": it}) for it, time in likely.items()
+            ],
+        )
+
+    def _need_zone(self, text: str, texts: Sequence[str], lines: Sequence[int]) -> None:
+        self.has_local_times = True
+        if self.is_utc_assumed and not self._is_one_series:
+            self._clocks.ask_for_zone(text, lines[texts.index(text)])
+
+    def _place(self, local: dict[str, int], exact: dict[str, int]) -> dict[str, int]:
+        """Adds local times to `exact`, and returns those that the clocks skip or repeat."""
+        days = self._clocks.steady_offsets(local.values())
+        changing = {}
+        for text, clock_us in local.items():
+            if (offset_us := days[clock_us // DAY_US]) is None:
+                offset_us, other_us = self._zone.offsets(clock_us)
+                if offset_us != other_us:
+                    changing[text] = clock_us
+                    continue
+            exact[text] = clock_us - offset_us
+        return changing
+
+    def _pass_of(self, line: int) -> int | None:
+        if self._passes is None:
+            hours = RepeatedHours(self._table.name)
+            for block in self._table.blocks():
+                texts = self._parts.texts(block)
+                _, local, _ = self._parsed(texts, block.lines)
+                rows = block.only(keep) if not all(keep := [it in local for it in texts]) else block
+                changing = self._place(local, {}).values()
+                repeated = {it for it in changing if sub(*self._zone.offsets(it)) > 0}
+                clocks_us = [local[each] for each in texts if each in local]
+                hours.add(self._keys_of(rows), rows.lines, clocks_us, repeated)
+            self._passes = hours.passes()
+        return self._passes.get(line)
+
+
+class _BareNumberError(Exception):
+    """A time is a number of an unknown unit."""
