@@ -9,8 +9,8 @@ from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.questions import (
-    Answer,
     FileAmbiguous,
+    FileAnswer,
     FileQuestion,
     FirstRows,
     Inquiry,
@@ -75,7 +75,7 @@ def inquire(read: Reader, options: Options, error: LedgerError | None = None) ->
     return Inquiry([*search.questions.values()], search.first_rows, solutions, first.is_table)
 
 
-def offered(question: FileQuestion) -> Sequence[Answer]:
+def offered(question: FileQuestion) -> Sequence[FileAnswer]:
     """Returns the answers that each deserve a command."""
     first = question.answers[:1]
     return first if first and (first[0].is_safe or first[0].blank) else question.answers
@@ -89,10 +89,10 @@ class _Search:
         self._readings = 0
         self.questions: dict[object, FileQuestion] = {}
         self.first_rows: FirstRows | None = None
-        self.solutions: list[Sequence[Answer]] = []
+        self.solutions: list[Sequence[FileAnswer]] = []
         self.is_complete = True
 
-    def trial(self, answers: Sequence[Answer]) -> Trial:
+    def trial(self, answers: Sequence[FileAnswer]) -> Trial:
         self._readings += 1
         options = self._options
         for number, each in enumerate(answers):
@@ -107,7 +107,7 @@ class _Search:
             start = "with the first answers, " if answers else ""
             return Trial([question._replace(text=start + question.text)])
 
-    def explore(self, trial: Trial, given: Sequence[Answer], *, is_likeliest: bool) -> None:
+    def explore(self, trial: Trial, given: Sequence[FileAnswer], *, is_likeliest: bool) -> None:
         if is_likeliest:
             self.first_rows = self.first_rows or trial.first_rows
             for each in trial.questions:
@@ -136,8 +136,8 @@ class _Search:
 
 
 def _combinations(
-    questions: Sequence[FileQuestion], given: tuple[Answer, ...]
-) -> Iterator[tuple[Answer, ...]]:
+    questions: Sequence[FileQuestion], given: tuple[FileAnswer, ...]
+) -> Iterator[tuple[FileAnswer, ...]]:
     """Yields the ways to answer. What an earlier answer touches is left to the next reading."""
     if not questions:
         yield given
@@ -148,7 +148,7 @@ def _combinations(
             yield from _combinations(questions[1:], (*given, each))
 
 
-def with_stand_in(answer: Answer, number: int = 0, zone: str = "UTC") -> Answer | None:
+def with_stand_in(answer: FileAnswer, number: int = 0, zone: str = "UTC") -> FileAnswer | None:
     """Returns an answer that can be tried, or None if its blank cannot be made up."""
     if not answer.blank:
         return answer

@@ -5,8 +5,8 @@ from itertools import islice
 from typing import Final
 
 from twinledger.exchange.questions import (
-    Answer,
     FileAmbiguous,
+    FileAnswer,
     FileQuestion,
     ambiguity,
     questions_of,
@@ -68,11 +68,11 @@ def _for_all_tables(
     return error
 
 
-def _only(table: str) -> Answer:
-    return Answer(f"only {table} for now", {"table": [table]})
+def _only(table: str) -> FileAnswer:
+    return FileAnswer(f"only {table} for now", {"table": [table]})
 
 
-def _with(answer: Answer, options: Options) -> Options:
+def _with(answer: FileAnswer, options: Options) -> Options:
     stand_in = with_stand_in(answer, zone="+05:15")  # no header states this zone
     return stand_in.added_to(options) if stand_in else options
 
