@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from twinledger.exchange.tables.mapping import ADDED_UP
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
@@ -12,10 +13,6 @@ QUESTIONS_MAX: Final = 50
 """Of one table at one time. A wide table could have thousands."""
 _NAMED_MAX: Final = 8
 _ALIKE_MAX: Final = 3
-_ADDED_UP: Final = frozenset(
-    {"ignore", "text", "number", "gap", "good", "relate", "unit", "rename", "label", "sum"}
-)
-"""An answer adds to the values of these options, and replaces those of the others."""
 
 
 class FileAnswer(NamedTuple):
@@ -53,7 +50,7 @@ class FileAnswer(NamedTuple):
     def added_to(self, options: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the options of an import with this answer."""
         result = {**options, **self.options}
-        for key in _ADDED_UP.intersection(self.options):
+        for key in ADDED_UP.intersection(self.options):
             if result[key] is not None:
                 values = *_values(options.get(key) or ()), *_values(result[key])
                 result[key] = tuple(dict.fromkeys(values))
@@ -94,7 +91,7 @@ class FileQuestion(NamedTuple):
 
     def depends_on(self, answers: Iterable[FileAnswer]) -> bool:
         """Returns whether the answers to other questions may have decided or changed this one."""
-        return any((each.options.keys() - _ADDED_UP) & {*self.options} for each in answers)
+        return any((each.options.keys() - ADDED_UP) & {*self.options} for each in answers)
 
     def to_json(self) -> Any:
         """Returns its JSON form."""
@@ -184,7 +181,7 @@ def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
     kinds = defaultdict[object, list[FileQuestion]](list)
     for index, each in enumerate(questions):
         form = [
-            (it.is_safe, [key if key in _ADDED_UP else (key, v) for key, v in it.options.items()])
+            (it.is_safe, [key if key in ADDED_UP else (key, v) for key, v in it.options.items()])
             for it in each.answers
         ]
         can_join = form and not any(it.blank for it in each.answers)
@@ -196,7 +193,7 @@ def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
         answers = []
         for alike in zip(*(each.answers for each in (first, *others)), strict=True):
             options = dict(alike[0].options)
-            for key in _ADDED_UP.intersection(options):
+            for key in ADDED_UP.intersection(options):
                 options[key] = options[key] and [
                     value for each in alike for value in _values(each.options[key])
                 ]

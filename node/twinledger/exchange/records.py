@@ -114,6 +114,8 @@ class SampleRun:
             neither repeats nor conflicts.
         unit: The unit that the file states.
         texts: The cell of each sample, if the file's cells have no types.
+        sensor: The header and the name of each column that names one sensor in all rows. The
+            header is empty for a serial number in a title.
     """
 
     file: str
@@ -125,6 +127,7 @@ class SampleRun:
     is_from_ledger: bool = False
     unit: str = ""
     texts: Sequence[str] = field(default=(), compare=False)
+    sensor: tuple[tuple[str, str], ...] = field(default=(), compare=False)
 
 
 RUN_SAMPLES_MAX = 100_000

@@ -110,7 +110,7 @@ def _ask(question: FileQuestion) -> FileAnswer:
         click.echo("  0  stop")
         # Enter alone must not choose between two meanings.
         default = 1 if answer.is_safe or answer.blank else None
-        number = click.prompt("FileAnswer", default, type=click.IntRange(0, len(answers)))
+        number = click.prompt("Answer", default, type=click.IntRange(0, len(answers)))
         if not number:
             click.echo(printable(f"Nothing was recorded. What is open: {question}"))
             click.get_current_context().exit(1)

@@ -3,14 +3,13 @@
 import functools
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import fields
 from pathlib import Path
 from typing import Any, Final, cast
 
 import click
 
 from twinledger.cli.shell.options import FILE, Command
-from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.mapping import REPEATABLE, TableMapping
 
 _HELP: Final = {
     "sheet": ("NAME", "The sheet of a spreadsheet."),
@@ -108,14 +107,12 @@ def _with_options(
         ctx.meta[_SAVED] = saved
         return command(*arguments, mapping=saved.merged(given), **options)
 
-    defaults = {each.name: each.default for each in fields(TableMapping)}
     text = "Read the options for tables from this file. Those given here win."
     result: Callable[..., Any] = click.option("--mapping", type=FILE, help=text)(with_mapping)
     for key in reversed(keys):
         metavar, text = own_help.get(key, _HELP[key])
         settings: dict[str, Any] = {"is_flag": True}
         if metavar:
-            is_repeated = defaults[key] == ()
-            settings = {"metavar": metavar, "multiple": is_repeated, "type": _TYPES.get(key)}
+            settings = {"metavar": metavar, "multiple": key in REPEATABLE, "type": _TYPES.get(key)}
         result = click.option(f"--{key.replace('_', '-')}", help=text, **settings)(result)
     return cast("Command", result)

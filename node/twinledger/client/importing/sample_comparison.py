@@ -107,7 +107,7 @@ class SampleComparison:
     async def add(self, series: StagedSeries) -> None:
         """Plans one series."""
         comparison, spool = self._comparison, self._comparison.staging.spool
-        if cause := self._mixed_units(series) or self._fault(series):
+        if cause := self._fault(series):
             count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
             detail = f"{series}, all {count:,} samples"
             self._refuse(series.position, cause, detail, count=count)
@@ -141,6 +141,8 @@ class SampleComparison:
         route = comparison.staging.routes.get(twin_id)
         if twin_id not in comparison.models and not (route and route.awaited):
             return TWIN_REFUSED
+        if cause := self._mixed_units(series):
+            return cause
         if (model := comparison.model_of(twin_id)) and not (route and route.has(series.path)):
             try:
                 model.compiled.series_type(series.path)

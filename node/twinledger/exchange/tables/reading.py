@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
@@ -33,14 +33,6 @@ from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     import pyarrow as pa
-
-_OF_SAMPLES: Final = (
-    *("time", "twin", "twin_column", "series", "series_column", "value_column"),
-    *("tags", "quality", "good", "group_by", "convert"),
-    *("start", "step", "intervals"),
-)
-_OF_REGISTERS: Final = ("id", "model", "model_column", "relate")
-_OF_RELATIONSHIPS: Final = ("source_column", "name_column", "target_column", "relationship")
 
 
 def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
@@ -98,8 +90,8 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
         return read_parts(table, mapping, _records)
     given = mapping.given()
     of_samples, of_registers, of_relationships = (
-        [f"--{each.replace('_', '-')}" for each in keys if each in given]
-        for keys in (_OF_SAMPLES, _OF_REGISTERS, _OF_RELATIONSHIPS)
+        [f"--{each.replace('_', '-')}" for each in mapping.only_for(kind)]
+        for kind in ("samples", "registers", "relationships")
     )
     if len(kinds := [it[0] for it in (of_samples, of_registers, of_relationships) if it]) > 1:
         detail = f"{' and '.join(kinds)} are for different kinds of table; import each on its own"

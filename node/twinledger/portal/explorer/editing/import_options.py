@@ -2,11 +2,10 @@
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import fields
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.internal.writing import Choices, OnConflict
-from twinledger.exchange.tables.mapping import Options, TableMapping
+from twinledger.exchange.tables.mapping import REPEATABLE, TABLE_OPTIONS, Options, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
@@ -82,7 +81,6 @@ OPTIONS: Final = {
 }
 TAGS: Final = "Table of tags"
 _LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
-_OF_TABLES: Final = {each.name: each.default for each in fields(TableMapping)}
 _OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
 _MENTION: Final = re.compile(
     r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
@@ -119,7 +117,7 @@ def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str
                 choices = {"": "(none)"} | {each: each for each in (*columns, text) if each}
             if choices:
                 forms.select(label, key, {**choices, text: choices.get(text, text)}, text)
-            elif _OF_TABLES.get(key) == ():
+            elif key in REPEATABLE:
                 forms.text_area(f"{label}, one a line", key, text, rows=2, placeholder=example)
             else:
                 elements.field(label, key, text, placeholder=example, autocomplete="off")
@@ -147,12 +145,12 @@ def mapping_of(texts: forms.Fields, exact: TableMapping | None = None) -> TableM
     known = exact.given() if exact else {}
     unchanged = texts_of(known)
     given: dict[str, Any] = {}
-    for key in OPTIONS.keys() & _OF_TABLES.keys():
+    for key in OPTIONS.keys() & TABLE_OPTIONS:
         if texts.get(key, "").replace("\r\n", "\n") == unchanged.get(key):
             given[key] = known[key]
         elif not (text := texts.get(key, "").strip()):
             continue
-        elif _OF_TABLES[key] == ():
+        elif key in REPEATABLE:
             given[key] = [line.strip() for line in text.splitlines() if line.strip()]
         elif key == "header_row":
             given[key] = int(text) if re.fullmatch("[0-9]{1,9}", text) else text
