@@ -12,14 +12,10 @@ from twinledger.exchange.tables.cells import (
 )
 from twinledger.exchange.tables.table import Table, argument, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
-from twinledger.inputs.numerals import Numeral
+from twinledger.inputs.numerals import Numeral, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
 
-_MARK_ANSWERS: Final = {
-    ".": FileAnswer("the point is the decimal mark", {"decimal": "point"}),
-    ",": FileAnswer("the comma is the decimal mark", {"decimal": "comma"}),
-}
 _UNITS_KEPT: Final = 9
 _DIGITS_MAX: Final = 15
 
@@ -210,7 +206,7 @@ class TypeRules:
                 "decimal",
                 topic="--decimal",
                 line=line,
-                answers=[*_MARK_ANSWERS.values()],
+                answers=_mark_answers("", ".,"),
             )
             return "."
         marks = marks_in_table | ({"."} if self._table.separator == "," else set())
@@ -226,9 +222,21 @@ class TypeRules:
                     "decimal",
                     topic="--decimal",
                     line=line,
-                    answers=[_MARK_ANSWERS[it] for it in dict.fromkeys(each + ".,")],
+                    answers=_mark_answers(
+                        cell, ".," if self._table.separator == "," else each + ".,"
+                    ),
                 )
         return mark or next(iter(survey.doubtful_marks), ".")
+
+
+def _mark_answers(cell: str, marks: str) -> list[FileAnswer]:
+    """Returns an answer for each decimal mark, with what it makes of a cell."""
+    numeral, answers = numeral_of(cell.strip()), []
+    for mark in dict.fromkeys(marks):
+        name = "point" if mark == "." else "comma"
+        result = f", which gives {numeral.value(mark)}" if numeral and mark in numeral.marks else ""
+        answers.append(FileAnswer(f"the {name} is the decimal mark{result}", {"decimal": name}))
+    return answers
 
 
 def _is_sure_unit(unit: str) -> bool:

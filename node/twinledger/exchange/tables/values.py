@@ -72,6 +72,7 @@ _STATED_GAP: Final = lazy_pattern(
     rf"|(?<![\d.-]){_NINES} ?(?:[=:]|means|indicates|denotes) ?(?:a )?(?:missing|no data)"
 )
 """Finds in a title the number that marks a gap."""
+_MARK_IN_TITLE: Final = lazy_pattern(r"(?<![\w.,:])\d{1,3}([.,])\d{5,}(?![\w.,])")
 _NO_READING: Final = lazy_pattern(
     r"(?i)[-*/_.,? ]+|n/[ed]|n\.? ?[vd]\.?|k\. ?a\.|mm?|nil|missing|no ?(data|value)|undefined"
     r"|unavailable|unknown|not available"
@@ -296,6 +297,7 @@ class ValueReader:
         kinds = {key: self._rules.kind(subjects[key], each) for key, each in surveys.items()}
         numeric = {key: each for key, each in surveys.items() if kinds[key] is Kind.NUMBER}
         marks = {mark for each in numeric.values() for mark in each.decimal_marks}
+        marks = marks or {*_MARK_IN_TITLE.findall("\n".join(self._table.titles))}
         formats = {
             key: _ValueFormat(kind, is_verbatim=subjects[key].forced is Kind.WORD)
             for key, kind in kinds.items()

@@ -152,7 +152,8 @@ def test_a_part_with_another_heading_is_never_read_by_the_first(tmp_path, second
         read(tmp_path, text, twin="p")
     assert read(tmp_path, text, twin="p", parts="join").series == RIGHT
     assert read(tmp_path, text, twin="p", parts="first").values == [1.5, 20]
-    assert read(tmp_path, text, twin="p", parts="apart").series["p part 2/Temp"] == [(T2, 21)]
+    apart = read(tmp_path, text, twin="p", parts="apart").series
+    assert (len(apart), apart["p Logger 7/Temp"]) == (4, [(T1, 20)])
 
 
 def test_a_column_that_moves_between_parts_is_not_chosen_by_number(tmp_path):
@@ -176,3 +177,56 @@ def test_a_register_is_read_by_each_of_its_headers(tmp_path):
 def test_a_title_may_state_the_mark_of_a_gap(tmp_path):
     reading = read(tmp_path, f"# missing value: -99.9\ntime,a\n{T1},-99.9\n{T2},99\n", twin="p")
     assert (reading.values, reading.gaps) == ([99], 1)
+
+
+@pytest.mark.parametrize(
+    "titles", [("OBIS 1.8.0", "OBIS 2.8.0"), ("Kitchen", "Freezer"), ("UTC+01:00", "UTC+02:00")]
+)
+@pytest.mark.parametrize("header", ["", "time,a\n"])
+@pytest.mark.parametrize("mark", ["", "# "])
+def test_parts_are_kept_apart_by_their_titles(tmp_path, titles, header, mark):
+    text = f"{mark}{titles[0]}\ntime,a\n{T1},1\n{mark}{titles[1]}\n{header}{T2},2\n"
+    with refused(Code.FILE_AMBIGUOUS, "the heading changes"):
+        read(tmp_path, text, twin="p")
+    assert [*read(tmp_path, text, twin="p", parts="apart").series] == [f"p {it}/a" for it in titles]
+
+
+def test_rows_with_another_separator_are_neither_titles_nor_a_footer(tmp_path):
+    other = f"{T1};21;Normal\n" * 2
+    reading = read(tmp_path, f"{other}time,Level,Temp\n{DATA * 4}{other}", twin="p")
+    assert sorted(reading.refused_lines) == [1, 2, 12, 13]
+
+
+def test_a_dated_row_is_no_total(tmp_path):
+    text = "element,year,month,day,value\nMax,2026,3,1,9\nRain,2026,3,1,2\nMin,2026,3,1,4\n"
+    assert read(tmp_path, text, twin="p", zone="UTC").values == [9, 2, 4]
+
+
+def test_short_rows_among_full_ones_are_asked_about(tmp_path):
+    with refused(Code.FILE_AMBIGUOUS, "--header-row 1 if the names count from the left"):
+        read(tmp_path, text := f"time,Level,Temp,Volt\n{DATA}{T2},1,2,3\n", twin="p")
+    assert read(tmp_path, text, twin="p", header_row=1).series["p Volt"] == [(T2, 3)]
+
+
+def test_a_decimal_comma_between_commas_is_joined_on_request(tmp_path):
+    with refused(Code.FILE_AMBIGUOUS, "--decimal comma"):
+        read(tmp_path, text := f"time,a\n{T1},4,562\n{T1},5\n{T2},-0,5\n", twin="p")
+    assert read(tmp_path, text, twin="p", decimal="comma").values == [4.562, 5, -0.5]
+
+
+def test_a_setting_among_comments_is_no_header(tmp_path):
+    with refused(Code.FILE_AMBIGUOUS, "no line names the columns"):
+        read(tmp_path, f"##,Axis,Depth\n##,Series,4\n# end\n{DATA}", twin="p")
+
+
+@pytest.mark.parametrize(
+    "titles",
+    [
+        "Level\nUNIT: mm\nTemp\nUNIT: Deg C",
+        "Level: above the weir (mm)\nTemperature unit,°C",
+        "Site,Level Units,Temp Units,Source\nUlm,mm,°C,A",
+    ],
+)
+def test_titles_may_state_the_units(tmp_path, titles):
+    assert read(tmp_path, f"{titles}\ntime,Level,Temp\n{DATA}", twin="p").series == RIGHT
+    assert units(tmp_path) == ["millimetre", "degreeCelsius"]

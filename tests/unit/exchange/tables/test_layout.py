@@ -28,11 +28,11 @@ def test_a_column_that_may_name_what_is_measured_stops(tmp_path, header, names, 
 
 
 def test_a_column_of_states_is_a_series_once_an_option_says_so(tmp_path):
-    text = f"time,temp,step\n{T1},1,wash\n{T2},2,dry\n"
-    with refused(Code.FILE_AMBIGUOUS, "add --text step"):
+    text = f"time,temp,cycle\n{T1},1,wash\n{T2},2,dry\n"
+    with refused(Code.FILE_AMBIGUOUS, "add --text cycle"):
         read(tmp_path, text, twin="p")
-    assert read(tmp_path, text, twin="p", text="step").values == [1, 2, "wash", "dry"]
-    assert read(tmp_path, text, twin="p", ignore="step").values == [1, 2]
+    assert read(tmp_path, text, twin="p", text="cycle").values == [1, 2, "wash", "dry"]
+    assert read(tmp_path, text, twin="p", ignore="cycle").values == [1, 2]
 
 
 @pytest.mark.parametrize(

@@ -55,3 +55,55 @@ def test_a_rename_keeps_all_other_columns_and_joins_none(tmp_path):
         assert reading.series == {"p a": [(T1, 1)], "p c": [(T1, 2)]}
         with refused(code, "'a'"):
             read(tmp_path, text, twin="p", rename="b=a")
+
+
+def forty(header, labels, jump):
+    rows = (
+        f"2026-03-01T08:{i:02}Z,{it},{20 + i % 3 / 10 + jump * (it != labels[0])}\n"
+        for i, it in enumerate(labels)
+    )
+    return f"time,{header},temp\n{''.join(rows)}"
+
+
+@pytest.mark.parametrize(
+    ("header", "labels", "jump"),
+    [
+        ("meter", [10023451, 10023452] * 20, 0),
+        ("Kühlschrank", [1, 2] * 20, -38),
+        ("weather_station", ["Oslo"] * 20 + ["Rome"] * 20, 0),
+        ("sensor", ["NA", "EU"] * 20, 0),
+        ("depth", ["10 cm", "50 cm"] * 20, 0),
+        ("wing", ["N", "S"] * 20, 0),
+        ("wo", ["Büro"] * 20 + ["Truhe"] * 20, -38),
+    ],
+)
+def test_sensors_at_different_times_are_noticed(tmp_path, header, labels, jump):
+    with refused(Code.FILE_AMBIGUOUS, "--group-by"):
+        read(tmp_path, forty(header, labels, jump), twin="p", column="temp")
+
+
+@pytest.mark.parametrize(
+    ("header", "labels", "jump"),
+    [
+        ("batch", ["a", "b"] * 20, 9),
+        ("Sorte", ["Pils"] * 20 + ["Bock"] * 20, 0),
+        ("site", range(400, 440), 0),
+        ("pump", [0, 1] * 20, 9),
+    ],
+)
+def test_the_context_of_one_sensor_needs_no_option(tmp_path, header, labels, jump):
+    assert len(read(tmp_path, forty(header, labels, jump), twin="p").series["p temp"]) == 40
+
+
+def test_a_row_that_names_no_sensor_is_refused(tmp_path):
+    text = f"sensor,time,a\nA,{T1},1\n,{T2},2\nB,{T1},3\n,{T2},4\n"
+    assert read(tmp_path, text, twin="p", group_by="sensor").refused_lines == [3, 5]
+
+
+def test_grouping_by_a_unit_splits_only_its_own_values(tmp_path):
+    text = f"time,a,Unit,b\n{T1},1,°C,2\n{T2},3,°F,4\n"
+    assert {*read(tmp_path, text, twin="p", group_by="Unit").series} == {
+        "p a [°C]",
+        "p a [°F]",
+        "p b",
+    }

@@ -2,5 +2,5 @@
 
 Read in this order: ``shapes`` (what a row looks like), ``header`` with ``header_rows`` and
 ``column_names`` (the rows above the data), ``body`` (the rows below), and ``parts`` (further
-headings).
+headings). ``titles`` reads what the titles state.
 """

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from heapq import merge
+from itertools import pairwise
 from operator import itemgetter
 from typing import Any, Final
 
@@ -20,6 +21,7 @@ from twinledger.exchange.tables.headings.shapes import (
     NUMERIC_TIME,
     SUMMARY,
     TIME,
+    UNIT_HEADER,
     WORD,
     Anchor,
     Shape,
@@ -43,8 +45,13 @@ HEADINGS: Final = "rows that repeat the heading"
 COMMENTS: Final = "comments"
 SUMS: Final = "rows that sum up others"
 _WAITING_CELLS_MAX: Final = 200_000
+_SENSOR_LINE: Final = lazy_pattern(
+    r"(?i)\W*(sensor|station|logger|device|meter|channel|probe|site|location|serial)"
+    r"[\w ]{0,8}?[:=#\d]"
+)
 _CHANGING: Final = lazy_pattern(
-    r"(?i)\d{1,4}([-/.:])\d\d?\1\d{1,4}\S{0,30}|\d\d?:\d\d|(page|seite) \d+"
+    r"(?i)(?<![\w.:+-])(\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4}|\d\d?/\d\d?/\d\d)"
+    r"([T ,]{1,2}\d\d?:\d\d(:\d\d)?( [AP]M)?)?|(page|seite) \d+"
 )
 """The parts of a title that differ between two exports of one sensor."""
 
@@ -63,6 +70,9 @@ class Heading:
         anchor: What marks a row of samples.
         key: The header of a register's names.
         short_width: The usual width of a row, if it lacks cells for the last names.
+        is_confirmed: Whether --header-row says that the names count from the left.
+        joins_decimals: Whether a decimal comma may split the last cell.
+        strays: The rows of data above the header, which have another separator.
     """
 
     header: list[str]
@@ -74,6 +84,34 @@ class Heading:
     anchor: Anchor | None = None
     key: str = ""
     short_width: int = 0
+    is_confirmed: bool = False
+    joins_decimals: bool = False
+    strays: Sequence[Row] = ()
+
+    @property
+    def is_dated(self) -> bool:
+        """Whether each row of data has its date in one cell."""
+        return self.anchor is not None and self.anchor.form in (TIME, NUMERIC_TIME)
+
+    def title(self, row: Shape) -> str:
+        """Returns a title without its dates, unless the rows below may depend on them."""
+        text = " ".join(_essence(row))
+        return _CHANGING.sub("", text) if self.is_dated else text
+
+    def misfit_error(self, name: str, width: int) -> LedgerError:
+        """Returns the question which names belong to rows of another width than the header."""
+        line, doubts = self.rows[0].line, Doubts(name)
+        doubts.add(
+            f"the header has {len(self.header)} cells, and the rows have {width}: add --header-row"
+            f" {line} if the names count from the left, or --header-row 0 to number the columns",
+            "header_row",
+            line=line,
+            answers=[
+                FileAnswer("the names count from the left", {"header_row": line}),
+                FileAnswer("call the columns by their numbers", {"header_row": 0}),
+            ],
+        )
+        return doubts.error()
 
     def table(self, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]) -> Table:
         """Returns the table with this heading, given all rows below it."""
@@ -86,7 +124,10 @@ class Heading:
             unsorted=blocks,
         )
         table.titles = [" ".join(each.filled) for each in self.titles]
-        if count := len(self.titles):
+        for upper, lower in pairwise(self.titles):  # a small table of settings
+            pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
+            table.titles += (f"{key}: {it}" for key, it in pairs if UNIT_HEADER.fullmatch(key))
+        if count := len(self.titles) - len(self.strays):
             table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
         if not any(self.header):
             table.heading_remarks.append(NO_HEADER)
@@ -115,6 +156,8 @@ class Heading:
                 fitting.append((line, cells))
             elif len(cells) in self.widths and not any(map(written, cells[width:])):
                 fitting.append((line, [*cells, *[""] * width][:width]))
+            elif self.joins_decimals and len(cells) == width + 1 and has_split_number(cells):
+                fitting.append((line, [*cells[:-2], f"{cells[-2]},{cells[-1]}"]))
             else:
                 misfits.append((line, cells))
         return Block.of(fitting, width, misfits)._replace(remarks=remarks)
@@ -122,13 +165,14 @@ class Heading:
     def is_data(self, cells: Sequence[Any]) -> bool:
         """Returns whether a row has its time in place, or in a register, is no header."""
         if self.anchor is None:
-            return not self.key or self.key not in cells
+            is_rule = len(cells) == 1 < len(self.header) and Shape((0, cells)).is_rule
+            return not self.key or not (self.key in cells or is_rule)
         form, column = self.anchor
         if max(column, 1) >= len(cells) or str(cells[0]).startswith("# "):
             return False
         own = form_of(cells[column])
         if own == form and len(cells) in self.widths:
-            return not (column and form == NUMBER and SUMMARY.match(written(cells[0])))
+            return True
         return own == form and form != NUMBER and form_of(cells[0]) != WORD
 
 
@@ -154,8 +198,9 @@ def _essence(row: Shape) -> tuple[str, ...]:
     return tuple(texts)
 
 
-def _title(row: Shape) -> str:
-    return _CHANGING.sub("", " ".join(_essence(row)))
+def has_split_number(cells: Sequence[Any]) -> bool:
+    """Returns whether the last two cells may be the halves of a number with a decimal comma."""
+    return bool(re.fullmatch(r"-?\d+,\d+", ",".join(map(written, cells[-2:]))))
 
 
 def _first_word(row: Shape) -> str:
@@ -172,9 +217,10 @@ class Body:
     def __init__(self, heading: Heading) -> None:
         self._heading = heading
         self._known = set(map(_essence, heading.rows))
-        self._titles = set(map(_title, heading.titles))
+        self._titles = set(map(heading.title, heading.titles))
         labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
         self._title_words = set(map(_first_word, labels)) - {""}
+        self._label = labels[-1] if labels else None
         self._names = set(map(folded, heading.header)) - {""}
         self._waiting: list[Shape] = []
         """The odd rows since the last row of data. What follows them tells what they are."""
@@ -187,7 +233,13 @@ class Body:
 
     def blocks(self, name: str, blocks: Iterator[Block]) -> Iterator[Block]:
         """Yields the blocks with their remarks set apart. A new part raises FILE_AMBIGUOUS."""
+        heading = self._heading
         for block in blocks:
+            if heading.short_width and not heading.is_confirmed:
+                # With numbers in the last columns, the short rows may lack any of theirs.
+                last = {cell for it in block.columns[heading.short_width :] for cell in it}
+                if NUMBER in map(form_of, last):
+                    raise heading.misfit_error(name, heading.short_width)
             if not self._waiting and self._is_plain(block):
                 self._last_line = block.lines[-1]
                 yield block
@@ -197,7 +249,7 @@ class Body:
                 raise self._question(name)
             if result.lines or result.misfits or result.remarks:
                 yield result
-        if self._waiting:
+        if self._waiting or heading.strays:
             yield self.end()
 
     def sort(self, rows: Iterable[Row]) -> Block:
@@ -229,12 +281,13 @@ class Body:
             kind = self._kind(row)
             if not kind and not self._may_be_data(row):
                 is_apart = row.line > line + 1 or row.width not in self._heading.widths
+                is_apart |= row.label.startswith(("$", "*", "<"))
                 is_footer = is_footer or is_apart or len(row.filled) == 1 or row.label.endswith(":")
                 kind = FOOTERS if is_footer else ""
             self._put(row, kind)
             is_footer, line = is_footer or kind == SUMS, row.line
-        self._waiting = []
-        return self._taken()
+        self._waiting, block = [], self._taken()
+        return block._replace(misfits=[*self._heading.strays, *block.misfits])
 
     def _is_plain(self, block: Block) -> bool:
         """Returns whether all rows are data, without looking at each in Python."""
@@ -261,6 +314,9 @@ class Body:
     def _put(self, row: Shape, kind: str) -> None:
         if kind:
             self._remarks.append((row.row, kind))
+        elif row.is_date_line and not self._heading.is_dated:  # for the reader of times
+            cells = [" ".join(row.filled), *[""] * (len(self._heading.header) - 1)]
+            self._rows.append((row.line, cells))
         else:
             self._rows.append(row.row)
 
@@ -273,8 +329,8 @@ class Body:
     def _kind(self, row: Shape) -> str:
         """Returns the kind of remark that a row is wherever it stands; empty if none."""
         if self._heading.anchor is None:
-            return ""
-        if _essence(row) in self._known or _title(row) in self._titles:
+            return COMMENTS if row.is_rule else ""
+        if _essence(row) in self._known or self._heading.title(row) in self._titles:
             return HEADINGS
         if row.is_rule or (row.is_comment and not re.match(r"#(#|[A-Z/0]+[!?]?$)", row.label)):
             return COMMENTS
@@ -282,9 +338,9 @@ class Body:
 
     def _may_be_data(self, row: Shape) -> bool:
         """Returns whether a row may hold readings, if only with a broken time."""
-        if self._heading.anchor is None:
+        if self._heading.anchor is None or row.hides_readings:
             return True
-        if len(row.filled) == 1:  # perhaps with another separator
+        if len(row.filled) == 1:
             return row.forms.strip() != WORD and not re.search(r"[^\W\d]{4,}\W*$", row.label)
         is_dated = TIME in row.forms and NUMBER in row.forms and not row.label.endswith(":")
         is_full = row.width in self._heading.widths and row.forms.count(NUMBER) > 1
@@ -296,7 +352,8 @@ class Body:
         if not (header and own and row.anchor) or _essence(header) in self._known:
             return False
         is_dated = row.anchor.form in (TIME, NUMERIC_TIME, own.form)
-        return is_dated and abs(row.width - header.width) <= 1 and not SUMMARY.match(row.label)
+        fits = is_dated and abs(row.width - header.width) <= 1 and not SUMMARY.match(row.label)
+        return fits and not self._kind(header) and self._is_heading(header, row)
 
     def _begins_part(self, row: Shape) -> bool:
         """Returns whether the waiting rows give this row another meaning than the heading does."""
@@ -305,14 +362,28 @@ class Body:
         for each in waiting:
             if self._kind(each) in (HEADINGS, SUMS) or each.is_rule:
                 continue
-            is_title = _first_word(each) in self._title_words and not self._may_be_data(each)
-            if each.line < last_header and self._titles and not self._may_be_data(each):
-                is_title = True
+            if each.is_date_line and not self._heading.is_dated and each.line > last_header:
+                continue
+            is_title = each.line < last_header or self._is_like_title(each)
+            is_title = is_title and not self._may_be_data(each)
             if is_title or self._is_heading(each, row):
                 start = next(i for i, it in enumerate(waiting) if it is each or not self._ends(it))
                 self._waiting, self.next_part = waiting[:start], [*waiting[start:], row]
                 return True
         return False
+
+    def _is_like_title(self, row: Shape) -> bool:
+        if _first_word(row) in self._title_words or _SENSOR_LINE.match(" ".join(row.filled[:2])):
+            return True
+        last = self._label
+        if (
+            not last
+            or len(last.filled) > 1
+            or len(row.filled) > 1
+            or last.is_comment != row.is_comment
+        ):
+            return False
+        return abs(len(last.label.split()) - len(row.label.split())) <= 1
 
     def _ends(self, row: Shape) -> bool:
         """Returns whether an odd row between two parts belongs to the first."""

@@ -11,6 +11,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.time_headers import names_time
 from twinledger.ledger.patterns import lazy_pattern
 
+_GROUPS_MIN: Final = 3
 _OF_NEIGHBOUR: Final = lazy_pattern(
     r"(?i)(flags?|status|state|quality|qualität|qualifier|q[acf]?|units?|einheit)\W*"
 )
@@ -60,10 +61,11 @@ def _attempts(
         if row.is_rule or len(row.filled) == 1:
             continue
         cells = [*names_in(row), *[""] * len(names)]
-        if row in heading.units:
+        if row in heading.units and 2 * row.unit_share(equal) >= 1:
             yield _joined(names, equal, [each.strip("[]()") for each in cells], "{0} [{1}]")
         elif row in heading.rows:
-            yield _joined(names, equal, cells, "{0} {1}")
+            owners = [each - 1 for each in equal if not names[each] and each - 1 in every]
+            yield _joined(_spread(names) if owners else names, [*equal, *owners], cells, "{0} {1}")
         else:
             # A header of two lines has nothing above its times.
             columns = equal if row.at(0) or row.has_data else every
@@ -71,6 +73,9 @@ def _attempts(
             begins_groups &= not all(cells[each] for each in equal)
             for parts in (_spread(cells), cells) if begins_groups else (cells, _spread(cells)):
                 yield _joined(names, columns, parts, "{1} {0}")
+    counts = Counter(names)
+    if equal[0] - 1 in every and all(names[i] and counts[names[i]] >= _GROUPS_MIN for i in equal):
+        yield _joined(names, equal, _spread([it * (counts[it] == 1) for it in names]), "{1} {0}")
 
 
 def _joined(names: list[str], columns: list[int], parts: Sequence[str], form: str) -> list[str]:

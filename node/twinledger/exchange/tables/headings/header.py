@@ -8,7 +8,7 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.headings.body import Heading
+from twinledger.exchange.tables.headings.body import Heading, has_split_number
 from twinledger.exchange.tables.headings.column_names import completed_names, names_in
 from twinledger.exchange.tables.headings.header_rows import HEADING_ROWS_MAX, Above, find_data
 from twinledger.exchange.tables.headings.shapes import (
@@ -160,11 +160,12 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     run = [each for each in run if each.anchor]
     heading = _heading([*head[:sure], *run], header, first)
     heading.anchor = anchor
+    strays = [each.row for each in heading.titles if each.hides_readings and not each.is_comment]
+    heading.strays = strays if strays[1:] and not start else []
     if header is None:
         return heading
     _fit_width(heading, run, anchor)
-    if run[1:] and heading.widths.isdisjoint(each.width for each in run):
-        raise _misfit_header(name, head[header], run[0])
+    _check_width(name, heading, run, mapping)
     below = [
         it
         for it in head[header + 1 : first]
@@ -179,21 +180,46 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     ]
     heading.units = [*filter(above.is_units, below), *stated[:1]]
     heading.units += [it for it in below if it not in heading.units and not it.has_data]
+    plain = heading.header
     if len(heading.header) <= head[header].width or not heading.header[-1]:
         heading.header = completed_names(heading, upper, above.values, mapping)
+    if heading.header != plain:  # a second row of names is no row of units
+        heading.units = list(filter(above.is_units, heading.units))
     return heading
 
 
-def _misfit_header(name: str, header: Shape, row: Shape) -> LedgerError:
-    doubts = Doubts(name)
-    doubts.add(
-        f"the header has {header.width} cells, and the rows have {row.width}: correct it, check"
-        " --separator, or add --header-row 0 to number the columns",
-        "header_row separator",
-        line=header.line,
-        answers=[FileAnswer("call the columns by their numbers", {"header_row": 0})],
-    )
-    return doubts.error()
+def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: TableMapping) -> None:
+    """Asks about rows that still do not fit their header, unless an option explains them."""
+    width = len(heading.header)
+    heading.is_confirmed = bool(mapping.header_row)
+    wider = [each for each in data if each.width == width + 1 and each.width not in heading.widths]
+    if wider[1:] and all(
+        it.forms.count(NUMBER) == len(it.texts[-2:]) and has_split_number(it.texts) for it in wider
+    ):
+        heading.joins_decimals = mapping.decimal in (",", "comma")
+        if mapping.decimal is None:
+            answers = [
+                FileAnswer(f"{','.join(wider[0].texts[-2:])} is one number", {"decimal": "comma"}),
+                FileAnswer("they are two", {"decimal": "point"}),
+            ]
+            doubts = Doubts(name)
+            doubts.add(
+                "the last two cells may be one number: add --decimal comma or --decimal point",
+                "decimal",
+                line=wider[0].line,
+                answers=answers,
+            )
+            raise doubts.error()
+    if (
+        data[1:]
+        and not heading.joins_decimals
+        and heading.widths.isdisjoint(it.width for it in data)
+    ):
+        usual = data[0].width
+        if not heading.is_confirmed:
+            raise heading.misfit_error(name, usual)
+        heading.header += [f"column {each + 1}" for each in range(width, usual)]
+        heading.widths = {usual, len(heading.header)}
 
 
 def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:

@@ -31,6 +31,7 @@ HEADING_ROWS_MAX: Final = 12
 _ROWS_COMPARED: Final = 50
 _WEIGHT_OF_TIME: Final = 4
 _HALF: Final = 0.5
+_SERIAL: Final = lazy_pattern(r"\d{4}")
 _ATTRIBUTE: Final = lazy_pattern(
     r"(?i).*:$|(\w+[ _])?(serial|serien\w+|s/?n|id|channel|kanal|sensor|height|depth|elevation"
     r"|lat|lon|latitude|longitude|scale|offset|range|interval|resolution|limit|decimals)\b"
@@ -66,12 +67,14 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
 
     main, heaviest = max(runs, key=lambda each: weight(*each))
     usual = rows[heaviest[0]]
-    header = max((i for i in range(heaviest[0]) if rows[i].names_times(main.column)), default=-1)
+    above = (i for i in range(heaviest[0]) if not rows[i].is_date_line)
+    header = max((i for i in above if rows[i].names_times(main.column)), default=-1)
     # A short table above the heaviest one is data too, and must not pass for its titles.
     for anchor, run in runs[: runs.index((main, heaviest))]:
         row = rows[run[0]]
         is_alike = anchor == main and row.forms[: main.column] == usual.forms[: main.column]
-        is_alike &= not SUMMARY.match(row.label) and 2 * len(row.filled) > len(usual.filled)
+        is_alike &= row.forms == usual.forms or not SUMMARY.match(row.label)
+        is_alike &= 2 * len(row.filled) > len(usual.filled)
         has_numbers = NUMBER in row.forms
         if anchor.form == NUMBER:
             is_below = run[0] > header and row.width == usual.width
@@ -117,6 +120,8 @@ class Above:
             if not (is_title and any(self._is_names(rows[i]) for i in covering if i > index)):
                 return self._above_units(index, covering)
         covering = [i for i in covering if rows[i].width >= self._first.width - 1]
+        # Without a word for times, only its place and width tell a header from a title.
+        covering = [i for i in covering if self._is_in_place(i)]
         worded = [i for i in covering if not rows[i].has_data]
         numbered = [i for i in covering[-1:] if not self._is_broken_time(rows[i])]
         if numbered and (not worded or rows[numbered[0]].names_times(self._anchor.column)):
@@ -143,6 +148,15 @@ class Above:
         """Returns whether a row is mostly units."""
         return row.unit_share(self.values) >= _HALF and not row.is_types(self.values)
 
+    def _is_in_place(self, index: int) -> bool:
+        row, below = self._rows[index], self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
+        if row.is_comment and row.has_data:
+            return False
+        if len(row.filled) > self._first.width and not row.names_times(self._anchor.column):
+            return False
+        others = (it for it in below if not (self.covers(it) or it.is_rule or self.is_units(it)))
+        return not any(each.is_comment for each in others) or not row.is_comment
+
     def _cover(self, row: Shape) -> int:
         return sum(bool(row.at(each)) for each in self._filled)
 
@@ -155,6 +169,8 @@ class Above:
 
     def _has_readings(self, row: Shape) -> bool:
         if form_of(row.at(self._anchor.column)) == TIME:
+            return True
+        if row.is_date_line and self._anchor.form != TIME:
             return True
         if row.is_comment or self.is_units(row) or row.is_types(self.values):
             return False
@@ -195,6 +211,7 @@ class Above:
             lambda i: len({*map(rows[i].at, self.values)} - {""}),
             lambda i: (i == last or is_units_last) and rows[i].names_times(column),
             lambda i: not rows[i].is_comment,
+            lambda i: not all(_SERIAL.search(rows[i].at(each)) for each in self.values),
             lambda i: i == last and self._cover(rows[i]) > self._cover(rows[i - 1]),
             lambda i: i == last - 1 and self.is_units(rows[last]),
         ):

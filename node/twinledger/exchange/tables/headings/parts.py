@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from hashlib import sha256
 from itertools import chain, islice
 from typing import IO, Any, Final
 
@@ -14,6 +15,7 @@ from twinledger.exchange.tables.columns import column_in
 from twinledger.exchange.tables.headings.body import Body, HeadedTable, Heading, rows_of
 from twinledger.exchange.tables.headings.header import find_heading
 from twinledger.exchange.tables.headings.shapes import Shape
+from twinledger.exchange.tables.headings.titles import stated_serial
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import rows_read
 from twinledger.exchange.tables.table import BLOCK_CELLS, Block, Row, Table, quoted
@@ -22,6 +24,7 @@ from twinledger.ledger.errors import Code, LedgerError
 PARTS_MAX: Final = 10_000
 LATER_PARTS: Final = "rows after the first part"
 _ROWS_AHEAD: Final = 20
+_LABEL_MAX: Final = 40
 _NOTED_MAX: Final = 8
 _BY_COLUMN: Final = (
     "time",
@@ -48,7 +51,7 @@ def read_parts(
         return
     heading, blocks = table.heading, table.unsorted
     rows = _Rows(chain.from_iterable(map(rows_of, blocks())))
-    options = _Options(table, mapping)
+    options, labels = _Options(table, mapping), dict[str, object]()
     for number in range(1, PARTS_MAX + 1):
         body = Body(heading)
         with tempfile.TemporaryFile(prefix="twinledger-import-") as spool:
@@ -59,9 +62,16 @@ def read_parts(
             if not is_alone and number <= _NOTED_MAX:
                 titles = f", below {quoted(' '.join(part.titles))}" if part.titles else ""
                 yield table.note(f"part {number} begins in line {heading.first_line}{titles}")
+            if number > 1 and mapping.start:
+                detail = f"{table.name}, line {heading.first_line}: a further part begins"
+                advice = (
+                    "--start is that of one: add --parts first, and --header-row for a later one"
+                )
+                raise LedgerError(Code.BAD_REQUEST, f"{detail}, and {advice}")
+            label = _label(heading, number, labels)
             for record in read(part, options.of(part)):
-                if mapping.parts == "apart" and not is_alone and isinstance(record, SampleRun):
-                    record.series = f"part {number}/{record.series}"
+                if mapping.parts == "apart" and isinstance(record, SampleRun):
+                    record.series = f"{label}/{record.series}"
                 yield record
         rows.put_back([each.row for each in body.next_part])
         if mapping.parts == "first":
@@ -76,6 +86,17 @@ def read_parts(
         yield from _left_out(table, above, "rows of a further heading")
     detail = f"{table.name} has more than the limit of {PARTS_MAX:,} parts"
     raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+
+def _label(heading: Heading, number: int, labels: dict[str, object]) -> str:
+    """Returns a part's name: its title if it has one, so that the parts' order does not matter."""
+    rows = [*heading.titles, *(each for each in heading.rows[1:] if len(each.filled) == 1)]
+    titles = [heading.title(each).strip("#/*-=: ") for each in rows]
+    text = " ".join(" ".join(titles).replace("/", " ").split())
+    if len(text) > _LABEL_MAX:
+        text = stated_serial(titles) or f"part {sha256(text.encode()).hexdigest()[:8]}"
+    own = titles, [each.texts for each in heading.rows]
+    return text if text and labels.setdefault(text, own) == own else f"{text} part {number}".strip()
 
 
 class _Rows:
@@ -165,9 +186,14 @@ def _next_heading(
     labels = {each.label for each in last.titles}
     if not like and all(len(it.filled) == 1 or it in units or it.label in labels for it in above):
         titles = [each for each in above if each not in units] or last.titles
-        rows = [*last.rows[:1], *units] if units else last.rows
+        rows = [*last.rows[:1], *units] if units else [it for it in last.rows if it.filled[1:]]
         return replace(
-            last, first_line=first.line, titles=titles, rows=rows, units=units or last.units
+            last,
+            first_line=first.line,
+            titles=titles,
+            rows=rows,
+            units=units or last.units,
+            strays=(),
         )
     end = next(
         (i for i in range(len(start), len(head)) if Shape(head[i]).anchor != first.anchor), None

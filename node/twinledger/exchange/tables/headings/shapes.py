@@ -24,8 +24,8 @@ WORD: Final = "W"
 EMPTY: Final = " "
 
 UNIT_HEADER: Final = lazy_pattern(
-    r"(?i)(.*[\W_])?(units?|uom|(maß)?einheit(en)?|unités?|unidad(es?)?|unità|eenheid|enhet"
-    r"|jednostka|jednotka|birim|単位|单位)([ _]of[ _]measure(ment)?)?\W*"
+    r"(?i)(.*[\W_])?(units?|uom|(maß)?einheit(en)?|unit[eé]s?|unidad(es?)?|unità|eenheid|enhet"
+    r"|jednostka|jednotka|birim|単位|单位)([ _]of[ _]measure(ment)?|[ _]?(label|symbol))?\W*"
 )
 SUMMARY: Final = lazy_pattern(
     r"(?i)\W*(grand |sub-?|daily |monthly |tages|monats|gesamt|zwischen)?(totals?|totale|totaal"
@@ -50,6 +50,8 @@ _TYPE: Final = lazy_pattern(
     r"|analog|digital|counter|status|(u?int|float)\d*|integer|long|real|double|bool(ean)?|str(ing)?"
     r"|text|number|numeric|decimal|(var)?char(\(\d+\))?|date(time\S*)?|timestamp|\d+[sdn]"
 )
+_DATE_LINE: Final = lazy_pattern(r"(?i)(date|datum|day)( ?\([\w/.-]{6,10}\))?[ :=]+[\d/.-]{6,10}")
+_READINGS: Final = lazy_pattern(rf"[{NUMBER}{WORD}]?{TIME}{TIME_OF_DAY}?{WORD}?{NUMBER}")
 _CLOCK_PATTERN: Final = lazy_pattern(r"(?i)\W*hh?:mm\S*")
 
 
@@ -125,7 +127,21 @@ class Shape:
     @property
     def is_comment(self) -> bool:
         """Whether it begins like a comment. A header may do so too."""
-        return self.at(0).startswith(("#", "//", "/*")) and not self.at(0)[1:2].isdigit()
+        first = self.label if len(self.filled) == 1 else self.at(0)
+        return first.startswith(("#", "//", "/*")) and not first[1:2].isdigit()
+
+    @property
+    def is_date_line(self) -> bool:
+        """Whether it holds nothing but a date, which may be that of the rows below."""
+        text = " ".join(self.filled[:5])
+        return bool(_DATE_LINE.fullmatch(text)) or self.forms.strip() == TIME
+
+    @property
+    def hides_readings(self) -> bool:
+        """Whether it is a row of data with another separator than its table's."""
+        text = ",".join(self.filled)[: 10 * _CHARACTERS_EXAMINED]
+        rows = ("".join(form_of(it.strip('" ')) for it in text.split(mark)) for mark in ";\t|, ")
+        return TIME not in self.forms and any(map(_READINGS.match, rows))
 
     @property
     def is_rule(self) -> bool:
@@ -148,6 +164,8 @@ class Shape:
         cells = [each for each in self._cells(columns) if each not in ("1", "-")]  # or data
         if UNIT_HEADER.fullmatch(self.at(0)) and not self.names_times():
             return 1
+        if {"A", "B"} <= {*cells}:  # phases
+            return 0
         return sum(map(is_unit, cells)) / len(cells) if cells else 0
 
     def is_types(self, columns: Iterable[int]) -> bool:

@@ -13,6 +13,7 @@ from twinledger.exchange.tables.headings.shapes import (
     form_of,
     is_unit,
 )
+from twinledger.exchange.tables.headings.titles import stated_serial, stated_units
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.qualities import take_quality
 from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
@@ -21,6 +22,7 @@ from twinledger.exchange.tables.time_headers import words
 from twinledger.exchange.tables.times.time_columns import take_times
 from twinledger.exchange.tables.times.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
+from twinledger.inputs.digits import SAMPLE_CODE
 from twinledger.inputs.numerals import numeral_of
 
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
@@ -39,6 +41,8 @@ class Layout:
         quality: The column with each row's quality.
         groups: The columns whose cells come before the name of each series.
         units: The column with each row's unit, by its column of values.
+        stated_units: The units that the titles give to columns of values.
+        sensor: The columns that name one sensor in all rows, each with that name.
         new_names: What --rename calls the series that are no columns.
         unused: The columns that are left out although no option says so.
         notes: Sentences about the other columns that are left out.
@@ -51,6 +55,8 @@ class Layout:
     quality: int | None = None
     groups: list[int] = field(default_factory=list)
     units: dict[int, int] = field(default_factory=dict)
+    stated_units: dict[int, str] = field(default_factory=dict)
+    sensor: tuple[tuple[str, str], ...] = ()
     new_names: dict[str, str] = field(default_factory=dict)
     unused: list[int] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
@@ -107,6 +113,13 @@ def find_layout(
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
     layout.units = _units_by_value(table, columns, layout, units)
+    if table.titles:
+        numeric = columns.mostly(numeral_of, layout.values)
+        plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
+        layout.stated_units = stated_units(
+            table.titles, {i: table.header[i] for i in plain or numeric}
+        )
+        layout.sensor += (("", serial),) if (serial := stated_serial(table.titles)) else ()
     layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
 
@@ -120,7 +133,11 @@ def _take_units(table: Table, columns: Columns, layout: Layout) -> list[int]:
     free = sorted({*columns.free, *layout.groups} - columns.typed())
     named = [each for each in free if UNIT_HEADER.fullmatch(table.header[each])]
     units = columns.mostly(lambda it: is_unit(it) and form_of(it) != NUMBER, named)
-    is_long = layout.series is not None or any(VALUE.fullmatch(words(it)) for it in table.header)
+    is_long = (
+        bool(units)
+        or layout.series is not None
+        or any(VALUE.fullmatch(words(it)) for it in table.header)
+    )
     for index in named:
         cells = {*columns.cells(index)}
         # Next to A, the letter B is a part of a plant, and not the byte.
@@ -177,10 +194,17 @@ def _take_sensors(
     layout.groups += sensors.columns
     if layout.groups:
         layout.notes.append(f"each name in {table.labels(layout.groups)} has series of its own")
-    if sensors.constant:
-        names = listed(f"{table.label(i)} = {quoted(it)}" for i, it in sensors.constant.items())
+    layout.sensor = tuple((table.reference(i), name) for i, name in sensors.constant.items())
+    # A plain number stays a series, which growing files already have in the ledger.
+    texts = {
+        i: it
+        for i, it in sensors.constant.items()
+        if not it.isdecimal() or SAMPLE_CODE.fullmatch(it)
+    }
+    if texts:
+        names = listed(f"{table.label(i)} = {quoted(it)}" for i, it in texts.items())
         layout.notes.append(f"the same in every row, and left out: {names}")
-    for each in (*sensors.columns, *sensors.constant):
+    for each in (*sensors.columns, *texts):
         del columns.free[each]
 
 

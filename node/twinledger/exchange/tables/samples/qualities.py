@@ -4,10 +4,12 @@ import re
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, folded, listed, quoted
+from twinledger.inputs.findings import Weight
 
 _QUALITY: Final = re.compile(
     r"(data |daten|opc ?|signal)?(quality|qualität|qualitaet|qual|qc|güte|validity|valid"
@@ -19,6 +21,8 @@ _VERDICT: Final = re.compile(
     r"(?i:good|bad|uncertain|questionable|(in)?valid|gut|schlecht|unsicher|(un)?gültig)(?![a-z])"
 )
 _GOOD: Final = re.compile(r"(?i)good|valid|gut|gültig|ok")
+_YES_OR_NO: Final = re.compile(r"(?i)0|1|true|false|yes|no|ja|nein|")
+"""These plainly part the good rows from the bad, unlike a network's own grades."""
 _QUALITIES_MAX: Final = 8
 
 
@@ -54,6 +58,18 @@ def take_quality(
     if qualities == [""] or all(map(_GOOD.fullmatch, qualities)):
         columns.notes.append(f"left out, as they mark no row as bad: {table.labels(likely)}")
         columns.ignored += likely
+        return None
+    is_plain = (
+        "192" in qualities
+        or any(map(_VERDICT.match, qualities))
+        or all(map(_YES_OR_NO.fullmatch, qualities))
+    )
+    if not (is_plain or is_long or has_values or mapping.quality or mapping.good):
+        columns.free = dict.fromkeys(sorted({*columns.free, *likely}))
+        note = f"rows of all qualities are taken, with {table.labels(likely)} as a series"
+        columns.notes.append(
+            advising(f"{note}; --good VALUE leaves out the others", "good", weight=Weight.NOTE)
+        )
         return None
     _ask(table, likely, qualities, doubts, can_be_series=not (is_long or has_values))
     columns.ignored += likely[1:]

@@ -209,16 +209,28 @@ class SampleReader:
                 groups[cells].append(index)
         for (twin_cell, series_cell, *group), rows in groups.items():
             names = self._name_in(twin_cell) or twin, self._name_in(series_cell)
-            sensor = [self._name_in(each) or "-" for each in group]
+            labels = dict(zip(layout.groups, map(self._name_in, group), strict=True))
             for column, series in layout.values.items():
+                name = series or names[1]
                 key = SeriesKey(
-                    names[0], "/".join(filter(None, (*sensor, series or names[1]))), column
+                    names[0], self._grouped(name, column, labels) if group else name, column
                 )
                 self._keys.add(key)
                 yield key, rows
         if len(self._keys) > SERIES_MAX:
             detail = f"{self._table.name} has more than the limit of {SERIES_MAX:,} series"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _grouped(self, name: str, column: int, labels: Mapping[int, str]) -> str:
+        """Returns a series' name for one sensor; empty if the row names none."""
+        units = self.layout.units
+        sensor = [label for index, label in labels.items() if index not in units.values()]
+        if sensor and not any(sensor):
+            return ""
+        name = "/".join(filter(None, (*(each or "-" for each in sensor), name)))
+        unit = labels.get(units.get(column, -1))
+        name = name or self._table.header[column]
+        return f"{name} [{unit}]" if unit else name
 
     def _all_cells(self) -> Iterator[tuple[SeriesKey, Sequence[int], Sequence[Any]]]:
         for whole in self._table.blocks():

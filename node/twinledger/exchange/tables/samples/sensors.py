@@ -5,20 +5,20 @@ surveyed, and whatever it does not prove is asked.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from itertools import islice, repeat
+from itertools import islice, pairwise
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
-from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.exchange.tables.columns import Columns
-from twinledger.exchange.tables.headings.shapes import DIGITS, NUMBER, WORD, form_of
+from twinledger.exchange.tables.headings.shapes import DIGITS, EMPTY, NUMBER, WORD, form_of
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.samples.labels import LabelSurvey, cells_of, takes_turns
 from twinledger.exchange.tables.table import Block, Table
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.digits import SAMPLE_CODE
+from twinledger.inputs.headers import is_mere_word
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.values import BOOLEANS
@@ -26,40 +26,43 @@ from twinledger.ledger.patterns import lazy_pattern
 
 # These match the `words` of a header.
 VALUE: Final = lazy_pattern(
-    r"(data |measured |measurement |result |sample )?(values?|val|reading|result|measurement|state"
-    r"|(mess)?wert|valeur|valor|valore|waarde|varde|wartosc|hodnota|deger|arvo)"
+    r"(var |data |measured |measurement |result |sample )?(values?|val|reading|result|measurement"
+    r"|state|(mess)?wert|valeur|valor|valore|waarde|varde|wartosc|hodnota|deger|arvo)"
 )
 _ID: Final = r"(id|no|nr|num|number|nummer|name|code|ref|reference|serial|identifier)"
 _QUANTITY: Final = lazy_pattern(
     r"(parameter|param|parametre|parametro|metric|variable|var|field|measure|quantity|pollutant"
-    rf"|polluant|element|entity|signal|messgrosse|grandeur|datatype|characteristic)( ?{_ID})?"
+    rf"|polluant|element|entity|signal|messgrosse|grandeur|datatype|characteristic|obis"
+    rf"|(obis )?kennzahl)( ?{_ID})?"
 )
 _SENSOR: Final = (
     r"(sensor|tag|channel|device|meter|asset|kanal|gerat|zahler|messstelle|messpunkt|stations?|stn"
     r"|site|logger|probe|node|port|chamber|location|room|raum|zone|region|area|plant|building|well"
     r"|inverter|turbine|machine|pump|line|host|point|serial|mpan|mprn|nmi|mac|subject|patient|ort"
-    r"|standort|capteur|compteur|estacion|stazione|city|country|depth|height|phase|register)"
+    r"|standort|capteur|compteur|estacion|stazione|city|country|depth|height|phase|register"
+    r"|vehicle|truck|fridge|freezer|slave|address|account|tank|plot|animal|instrument)"
 )
-_NAMING: Final = lazy_pattern(rf"(.* )?({_SENSOR}( ?{_ID})?|id|name|identifier)|source")
+_NAMING: Final = lazy_pattern(rf"(.* )?({_SENSOR}( ?{_ID})?|id|name|identifier|ean( code)?)|source")
+_ENDS_IN_SENSOR: Final = lazy_pattern(rf"(.* )?{_SENSOR}( ?{_ID})?")
 _NUMBERING: Final = lazy_pattern(
-    rf"(.* )?{_SENSOR} ?{_ID}|id|sensor|tag|channel|device|kanal|gerat|messstelle|station|stn|site"
-    r"|serial( number)?|mpan|mprn|nmi"
+    rf"(.* )?{_SENSOR} ?{_ID}|id|sensor|tag|channel|device|kanal|gerat|messstelle|stn"
+    r"|mpan|mprn|nmi"
 )
 """Numbers below these are names. Those below "room" or "depth" may be readings."""
 STATE: Final = lazy_pattern(
     r"\b(\w*(status|state|flags?|zustand|modus)|etat|estado|mode|alarms?|alert|events?|errors?|fault"
     r"|warning|msg|message|comments?|remarks?|notes?|bemerkung|kommentar|dir|direction|weather|trend"
     r"|conditions?|summary|icon|quality|qual|qualifiers?|q[acf]|cd|grade|approval|symbol|weekday"
-    r"|file ?name|tariff?|health)\b"
+    r"|file ?name|tariff?|health|batch|lot|shift|operator|user|initials|recipe|step|product"
+    r"|order|marker|currency|season)\b"
 )
 _STATE_CELL: Final = lazy_pattern(
     r"(?i)on|off|ein|aus|open(ed)?|closed?|yes|no|ja|nein|y|ok|normal|alarm|error|fault|idle|auto"
-    r"|manual|run(ning)?|stop(ped)?|standby|(in)?active|logged|calm|[nsewo]{1,3}|\W+"
+    r"|manual|run(ning)?|stop(ped)?|standby|(in)?active|logged|calm|\W+"
     r"|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?"
 )
-_TIMES_KEPT: Final = 100_000
-_CELLS_KEPT: Final = 1_000_000
-_MANY_VALUES: Final = 4
+_COMPASS: Final = lazy_pattern(r"[NSEWO]{1,3}")
+_READINGS_MAX: Final = 4
 _ROWS_MIN: Final = 20
 """Fewer rows show no pattern."""
 
@@ -72,6 +75,7 @@ class Sensors:
         columns: Those that do, or may.
         is_certain: Whether the table proves it.
         is_needed: Whether rows of one time differ in them, so that they cannot be values.
+        is_likely: Whether their headers say so, or the times.
         are_numbers: Whether none of them holds texts.
         constant: The name in each column that names one and the same sensor in all rows.
     """
@@ -79,72 +83,9 @@ class Sensors:
     columns: list[int] = field(default_factory=list)
     is_certain: bool = False
     is_needed: bool = False
+    is_likely: bool = False
     are_numbers: bool = False
     constant: dict[int, str] = field(default_factory=dict)
-
-
-class _Survey:
-    """How some columns change from row to row, within the series that other columns name."""
-
-    def __init__(
-        self, table: Table, columns: list[int], times: Sequence[int], keys: list[int]
-    ) -> None:
-        self._columns = columns
-        self.rows = 0
-        self.changes: Counter[int] = Counter()
-        self.clashes: Counter[int] = Counter()
-        """How often a column differs from that of the first row of the same time."""
-        self._labels: Counter[tuple[Hashable, ...]] = Counter()
-        last: dict[Hashable, tuple[Hashable, ...]] = {}
-        at_time: dict[Hashable, tuple[Hashable, ...]] = {}
-        kept = min(_TIMES_KEPT, _CELLS_KEPT // len(columns))
-        for block in table.blocks():
-            for labels, time, key in zip(
-                *(_cells(block, it) for it in (columns, times, keys)), strict=False
-            ):
-                if time[0] == "":
-                    continue
-                self.rows += 1
-                if len(self._labels) < kept or labels in self._labels:
-                    self._labels[labels] += 1
-                if (other := last.get(key, labels)) != labels:
-                    self.changes.update(self._differing(labels, other))
-                if len(last) < _CELLS_KEPT:
-                    last[key] = labels
-                if (other := at_time.get((key, time), labels)) != labels:
-                    self.clashes.update(self._differing(labels, other))
-                elif len(at_time) < kept:
-                    at_time[key, time] = labels
-        self._times = len(at_time)
-
-    def _differing(self, one: Sequence[Hashable], other: Sequence[Hashable]) -> list[int]:
-        return [i for i, a, b in zip(self._columns, one, other, strict=True) if a != b]
-
-    def texts(self, column: int) -> Counter[str]:
-        """Returns how often a column has each text; a gap is the empty one."""
-        place, counts = self._columns.index(column), Counter[str]()
-        for labels, count in self._labels.items():
-            text = written(labels[place])
-            counts["" if text.lower() in GAPS_AMONG_NUMBERS else text] += count
-        return counts
-
-    def shares_times(self, column: int) -> bool:
-        """Returns whether a column tells rows of one time apart, too often for autumn's hour."""
-        return 4 * self.clashes[column] > self._times
-
-    def independent(self, columns: list[int]) -> list[int]:
-        """Drops the columns that the ones before them determine, as an id does a name."""
-        chosen: list[int] = []
-        count = 0
-        for column in columns:
-            places = list(map(self._columns.index, [*chosen, column]))
-            if (more := len({tuple(it[i] for i in places) for it in self._labels})) > count:
-                chosen, count = [*chosen, column], more
-        return chosen
-
-
-def _cells(block: Block, columns: Sequence[int]) -> Iterator[tuple[Hashable, ...]]:
-    return zip(*(block.columns[each] for each in columns), strict=True) if columns else repeat(())
 
 
 def _is_label(cell: str) -> bool:
@@ -197,13 +138,19 @@ class SensorSearch:
     ) -> Sensors:
         """Takes the columns that name series already, and those that options declare as values."""
         candidates = (self._texts | self._ids) - declared
-        if 4 * len({*_cells(first, times + keys)}) < 3 * len(first.lines):
-            rest = (it for it in self._headers if it not in candidates and it not in declared)
-            places = (it for it in rest if _tells_apart(first, times + keys, it))
-            candidates.update(islice(places, 1))
+        numbers = [
+            each for each in self._headers if each not in self._texts and each not in self._ids
+        ]
+        rest = [each for each in numbers if each not in declared]
+        candidates.update(it for it in rest if self._may_number(it, is_first=it == numbers[0]))
+        if rest and 4 * len({*cells_of(first, times + keys)}) < 3 * len(first.lines):
+            candidates.update(
+                islice((it for it in rest if _tells_apart(first, times + keys, it)), 1)
+            )
         if not candidates or len(self._headers) == 1:
             return Sensors()
-        survey = _Survey(self._table, sorted(candidates), times, keys)
+        readings = sorted(numbers, key=lambda it: it not in declared)[:_READINGS_MAX]
+        survey = LabelSurvey(self._table.blocks(), sorted(candidates), times, keys, readings)
         roles: defaultdict[_Role, list[int]] = defaultdict(list)
         for index in sorted(candidates, key=lambda it: (not self._is_quantity(it), it)):
             roles[self._role(survey, index)].append(index)
@@ -213,6 +160,10 @@ class SensorSearch:
             sorted(chosen, key=lambda it: (self._is_quantity(it), it)),
             is_certain=bool(roles[_Role.SENSOR]) and {*chosen} <= {*named},
             is_needed=any(map(survey.shares_times, chosen)),
+            is_likely=all(
+                "" not in survey.texts(it) and (it in named or survey.shares_times(it))
+                for it in chosen
+            ),
             are_numbers=self._texts.isdisjoint(chosen),
             constant={each: self._columns.cells(each)[0] for each in roles[_Role.ONE_NAME]},
         )
@@ -221,13 +172,28 @@ class SensorSearch:
         return bool(_QUANTITY.fullmatch(self._headers[index]))
 
     def _is_named(self, index: int) -> bool:
+        """Returns whether a header speaks of sensors: "weather station", but not "file name"."""
         header = self._headers[index]
-        is_naming = index in self._texts and (self._is_quantity(index) or _NAMING.fullmatch(header))
-        return bool(is_naming or index in self._ids) and not STATE.search(header)
+        is_state = STATE.search(header) and not _ENDS_IN_SENSOR.fullmatch(header)
+        return bool(self._is_quantity(index) or _NAMING.fullmatch(header)) and not is_state
 
-    def _role(self, survey: _Survey, index: int) -> _Role:
-        counts, header, is_named = survey.texts(index), self._headers[index], self._is_named(index)
-        is_state = not is_named and _is_state(header, counts)
+    def _may_number(self, index: int, *, is_first: bool) -> bool:
+        """Returns whether the first numbers of a column may be those of sensors."""
+        cells = self._columns.cells(index)
+        if self._table.unit(index) and not is_mere_word(self._table.unit(index)):
+            return False
+        if self._is_named(index):
+            return 2 * len({*cells}) <= len(cells) and "0" not in cells
+        are_whole = is_first and all(map(str.isdecimal, cells)) and "0" not in cells
+        return are_whole and takes_turns([*pairwise(cells)])
+
+    def _role(self, survey: LabelSurvey, index: int) -> _Role:
+        counts, header = survey.texts(index), self._headers[index]
+        is_label = index in self._texts or index in self._ids
+        is_named = self._is_named(index) and not all(
+            map(_STATE_CELL.fullmatch, filter(None, counts))
+        )
+        is_state = is_label and not is_named and _is_state(header, counts)
         may_name_values = self._lacks_name and index in self._texts and not is_state
         if may_name_values and self._is_quantity(index):
             return _Role.SENSOR
@@ -236,18 +202,26 @@ class SensorSearch:
         ):
             if may_name_values and len(self._headers) == len(("name", "value")):
                 return _Role.POSSIBLE  # the next file may have another
-            is_name = index in self._texts or SAMPLE_CODE.fullmatch(max(counts, default=""))
+            is_name = is_label or SAMPLE_CODE.fullmatch(max(counts, default=""))
             return _Role.ONE_NAME if is_named and is_name and len(counts) == 1 else _Role.VALUE
         is_row_id = header == "id" and len(counts) == counts.total()
+        if is_state or is_row_id or (_is_unique(counts) and not is_named):
+            return _Role.LAST_RESORT if survey.shares_times(index) else _Role.VALUE
+        return self._changing_role(survey, index, is_named=is_named)
+
+    def _changing_role(self, survey: LabelSurvey, index: int, *, is_named: bool) -> _Role:
+        is_text, is_long = index in self._texts, survey.rows >= _ROWS_MIN
         if survey.shares_times(index):
-            is_unlikely = is_state or is_row_id or (_is_unique(counts) and not is_named)
-            return (
-                _Role.LAST_RESORT if is_unlikely else _Role.SENSOR if is_named else _Role.POSSIBLE
-            )
-        if is_state or (_is_unique(counts) and (is_row_id or not is_named)):
-            return _Role.VALUE
-        other = _Role.POSSIBLE if _may_name(survey, index, self._measured) else _Role.VALUE
-        return _Role.LIKELY if is_named else other
+            is_proven = is_text and is_long and survey.clashes[index] >= survey.times
+            return _Role.SENSOR if is_named or is_proven else _Role.POSSIBLE
+        if is_named and (is_text or index in self._ids):
+            return _Role.LIKELY
+        has_clashes = 50 * survey.clashes[index] > survey.rows
+        if is_text:
+            may_name = not is_long or has_clashes or survey.cycles(index) or survey.jumps(index)
+        else:
+            may_name = (is_named and (has_clashes or survey.cycles(index))) or survey.jumps(index)
+        return _Role.POSSIBLE if may_name else _Role.VALUE
 
 
 def ask_for_sensors(
@@ -255,7 +229,8 @@ def ask_for_sensors(
 ) -> None:
     """Adds the doubt whether some columns name sensors."""
     names, label = list(map(table.reference, sensors.columns)), table.label(sensors.columns[0])
-    problem = f"the columns {table.labels(sensors.columns)} may say what each row measures"
+    problem = f"the column{'s' * (len(names) > 1)} {table.labels(sensors.columns)}"
+    problem += " may say what each row measures"
     if is_one_series:
         advice = f"import keeps sensors apart; if all rows are of one, add --ignore {label}"
         doubts.add(
@@ -266,20 +241,20 @@ def ask_for_sensors(
         return
     answers = [
         FileAnswer(
-            "they name sensors, each with series of its own",
+            "names of sensors, each with series of its own",
             {"group_by": names},
-            is_safe=not mapping.tags,
+            is_safe=sensors.is_likely and not mapping.tags,
         )
     ]
     groups = " ".join(f"--group-by {table.label(each)}" for each in sensors.columns)
-    advice = f"add --series-column COL, --twin-column COL or {groups} if they do"
+    advice = f"add --series-column COL, --twin-column COL or {groups} for sensors"
     if not (mapping.twin_column or mapping.tags):
         twins = {"twin": None, "twin_column": names[0], "group_by": names[1:]}
-        answers.append(FileAnswer(f"{label} names twins", twins))
+        answers.append(FileAnswer(f"the column {label} names twins", twins))
     if not sensors.is_needed:
         option = "number" if sensors.are_numbers else "text"
-        answers.append(FileAnswer("they hold values of one sensor", {option: names}))
-        advice += f"; if they hold values, add --{option} {label}"
+        answers.append(FileAnswer("values, and all rows are of one sensor", {option: names}))
+        advice += f"; if all rows are of one, add --{option} {label}"
     doubts.add(
         f"{problem}: {advice}", "series_column twin_column group_by text number", answers=answers
     )
@@ -289,7 +264,7 @@ def _tells_apart(first: Block, times: list[int], index: int) -> bool:
     """Returns whether a few recurring numbers make the rows of each time differ."""
     rows = len(first.lines)
     is_few = 2 * len({*first.columns[index]}) <= rows and form_of(first.columns[index][0]) == NUMBER
-    return is_few and 50 * len({*_cells(first, [*times, index])}) >= 49 * rows
+    return is_few and 50 * len({*cells_of(first, [*times, index])}) >= 49 * rows
 
 
 def _is_unique(counts: Counter[str]) -> bool:
@@ -298,15 +273,13 @@ def _is_unique(counts: Counter[str]) -> bool:
 
 def _is_state(header: str, counts: Counter[str]) -> bool:
     """Every row has its sensor's name, while events and flags come and go."""
-    is_sparse = 4 * counts[""] > counts.total()
-    names = [each for each in counts if each and form_of(each) != NUMBER]
-    is_known = all(map(_STATE_CELL.fullmatch, names))
+    names = [it for it in counts if form_of(it) not in (NUMBER, EMPTY)]
+    is_sparse = (
+        4 * sum(count for it, count in counts.items() if form_of(it) == EMPTY) > counts.total()
+    )
+    others = [each for each in names if not _STATE_CELL.fullmatch(each)]
+    is_wind = all(map(_COMPASS.fullmatch, others)) and (
+        "wind" in header or any(it[1:] for it in others)
+    )
     is_reading = 2 * len(names) < len(counts) - 1  # numbers, with a word for a fault
-    return is_sparse or is_known or is_reading or bool(STATE.search(header))
-
-
-def _may_name(survey: _Survey, index: int, measured: int) -> bool:
-    """Beside many values, a word that seldom changes is the state of one machine."""
-    is_alternating = 3 * survey.changes[index] > survey.rows
-    has_clashes = 50 * survey.clashes[index] > survey.rows
-    return measured < _MANY_VALUES or survey.rows < _ROWS_MIN or is_alternating or has_clashes
+    return is_sparse or not others or is_wind or is_reading or bool(STATE.search(header))

@@ -65,7 +65,7 @@ class SeriesTypes:
         self._given_units = self._by_subject("--unit", mapping.units())
         self._wanted_units = self._by_subject("--convert", mapping.units("convert"))
         self._units: dict[SeriesKey, str] = {}
-        self._unit_above = cache(table.unit)
+        self._unit_above = cache(lambda it: table.unit(it) or layout.stated_units.get(it, ""))
         self.subject = lru_cache(maxsize=65_536)(self._subject)
         self.has_texts = Kind.WORD in self._forced.values()
 
@@ -81,6 +81,7 @@ class SeriesTypes:
             run.values = self._converted(key, run.values, unit_under(key.series, unit), wanted)
             unit, run.texts = wanted, ()
         run.unit = unit_under(key.series, beyond_name(self._one_series or run.series, unit))
+        run.sensor = self._layout.sensor
         return run
 
     def check_given_units(self, keys: set[SeriesKey]) -> None:
@@ -149,7 +150,7 @@ class SeriesTypes:
 
     def _subject(self, key: SeriesKey) -> Subject:
         forced = self._forced.get(key.series) or self._forced.get(key.column)
-        is_long = not self._layout.values[key.column]
+        is_long = bool(key.series) and not self._layout.values[key.column]
         name = key.series if is_long else self._table.reference(key.column)
         header = self._table.header[key.column]
         return Subject(

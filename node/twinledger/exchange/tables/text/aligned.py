@@ -16,7 +16,7 @@ _CELL: Final = lazy_pattern(
     r"|(?:(?<![^\n])[#%] +)?\S+"
 )
 _NAME: Final = lazy_pattern(r"(?:^[#%] +)?[^\s(\[]+(?: ?[(\[][^][()]{1,30}[)\]]\S*)?")
-_HEADING_LINES: Final = 4
+_HEADING_LINES: Final = 8
 
 
 def cells_in(line: str) -> list[str]:
@@ -34,6 +34,7 @@ def head_rows(lines: Sequence[tuple[int, str]]) -> list[Row]:
     first = data[0]
     near = range(max(0, first - _HEADING_LINES), first)
     fitted = {i: _fitted(lines[i][1], lines[first][1], shapes[first]) for i in near}
+    fitted |= {i: [] for i in near if shapes[i].is_date_line}
     named = [i for i in near if Shape((0, fitted[i])).names_times(data[1].column)]
     for index in range(first):
         number, text = lines[index]
@@ -41,13 +42,18 @@ def head_rows(lines: Sequence[tuple[int, str]]) -> list[Row]:
             is_upper = index == named[0] - 1 and fitted.get(index, [])[:1] == [""]
             is_heading = is_upper or index >= named[0]
         else:
-            is_heading = index in near and fitted[index] == rows[index][1]
+            is_heading = (
+                index >= first - len(("names", "units")) and fitted[index] == rows[index][1]
+            )
         rows[index] = number, (is_heading and fitted[index]) or [text.strip()]
     return rows
 
 
 def _fitted(line: str, below: str, data: Shape) -> list[str]:
     """Returns the cells of a line of names or units; none if it does not fit the data below."""
+    for mark in ";,":  # names may have a separator that the data has not
+        if 4 * line.count(mark) >= 3 * data.width and not line.lstrip()[0].isdigit():
+            return [each.strip() for each in line.strip().rstrip(mark).split(mark)]
     splits = [cells_in(line), re.split(r"\s{2,}|\t", line.strip()), _NAME.findall(line)]
     clock = data.forms.find(TIME + TIME_OF_DAY) + 1
     if len(splits[1]) == data.width - 1 and clock:

@@ -68,8 +68,8 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))
     text = _Text(path, name, encoding, separator, unwrapper("".join(start[:1])))
     heading = find_heading(name, text.head(1 if stated else 0, mapping.header_row or 0), mapping)
-    if separator[0] == " " and heading.short_width:  # a missing cell may be any
-        heading.widths, heading.short_width = {len(heading.header)}, 0
+    if separator[0] == " " and heading.short_width and not heading.is_confirmed:
+        raise heading.misfit_error(name, heading.short_width)
     check_width(name, len(heading.header))
     remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
     remarks.append(_REMARKS.get(separator, f'separator "{separator}"'))
