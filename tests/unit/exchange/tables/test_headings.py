@@ -204,8 +204,8 @@ def test_a_dated_row_is_no_total(tmp_path):
 
 def test_short_rows_among_full_ones_are_asked_about(tmp_path):
     with refused(Code.FILE_AMBIGUOUS, "--header-row 1 if the names count from the left"):
-        read(tmp_path, text := f"time,Level,Temp,Volt\n{DATA}{T2},1,2,3\n", twin="p")
-    assert read(tmp_path, text, twin="p", header_row=1).series["p Volt"] == [(T2, 3)]
+        read(tmp_path, text := f"time,Level,Temp,Battery\n{DATA}{T2},1,2,3\n", twin="p")
+    assert read(tmp_path, text, twin="p", header_row=1).series["p Battery"] == [(T2, 3)]
 
 
 def test_a_decimal_comma_between_commas_is_joined_on_request(tmp_path):

@@ -217,6 +217,9 @@ class Body:
     def __init__(self, heading: Heading) -> None:
         self._heading = heading
         self._known = set(map(_essence, heading.rows))
+        # Between rows that spaces separate, a heading comes word by word.
+        words = (tuple(" ".join(each.filled).split()) for each in heading.rows)
+        self._known.update(each for each in words if len(each) > len(heading.header))
         self._titles = set(map(heading.title, heading.titles))
         labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
         self._title_words = set(map(_first_word, labels)) - {""}

@@ -173,6 +173,7 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     ]
     upper = list(takewhile(lambda it: it.width > 1, head[:header][: -HEADING_ROWS_MAX - 1 : -1]))
     stated = [it for it in upper if UNIT_HEADER.fullmatch(it.at(0)) and above.covers(it)]
+    stated = [it for it in stated if it.filled[2:] or not above.values[1:]]  # else a mere title
     stated += [
         it
         for it in upper[:1]

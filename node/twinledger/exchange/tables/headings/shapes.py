@@ -50,6 +50,7 @@ _TYPE: Final = lazy_pattern(
     r"|analog|digital|counter|status|(u?int|float)\d*|integer|long|real|double|bool(ean)?|str(ing)?"
     r"|text|number|numeric|decimal|(var)?char(\(\d+\))?|date(time\S*)?|timestamp|\d+[sdn]"
 )
+_MORE_CELLS: Final = lazy_pattern(r"[;\t|]|:.*,.*[,.]|Z,")
 _DATE_LINE: Final = lazy_pattern(r"(?i)(date|datum|day)( ?\([\w/.-]{6,10}\))?[ :=]+[\d/.-]{6,10}")
 _READINGS: Final = lazy_pattern(rf"[{NUMBER}{WORD}]?{TIME}{TIME_OF_DAY}?{WORD}?{NUMBER}")
 _CLOCK_PATTERN: Final = lazy_pattern(r"(?i)\W*hh?:mm\S*")
@@ -61,7 +62,7 @@ def _form(text: str) -> str:
         return EMPTY
     if (numeral := numeral_of(text)) and not numeral.unit:
         return NUMERIC_TIME if _NUMERIC_TIME.fullmatch(text) else NUMBER
-    if looks_like_time(text) or _OTHER_TIME.fullmatch(text):
+    if (looks_like_time(text) or _OTHER_TIME.fullmatch(text)) and not _MORE_CELLS.search(text):
         return TIME
     if CLOCK.fullmatch(text):
         return TIME_OF_DAY
@@ -141,7 +142,7 @@ class Shape:
         """Whether it is a row of data with another separator than its table's."""
         text = ",".join(self.filled)[: 10 * _CHARACTERS_EXAMINED]
         rows = ("".join(form_of(it.strip('" ')) for it in text.split(mark)) for mark in ";\t|, ")
-        return TIME not in self.forms and any(map(_READINGS.match, rows))
+        return (TIME not in self.forms or not self.filled[1:]) and any(map(_READINGS.match, rows))
 
     @property
     def is_rule(self) -> bool:

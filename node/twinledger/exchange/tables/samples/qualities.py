@@ -64,6 +64,7 @@ def take_quality(
         or any(map(_VERDICT.match, qualities))
         or all(map(_YES_OR_NO.fullmatch, qualities))
     )
+    is_plain |= any(folded(table.header[it]).startswith(("valid", "gültig")) for it in likely)
     if not (is_plain or is_long or has_values or mapping.quality or mapping.good):
         columns.free = dict.fromkeys(sorted({*columns.free, *likely}))
         note = f"rows of all qualities are taken, with {table.labels(likely)} as a series"

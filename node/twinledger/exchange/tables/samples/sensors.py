@@ -164,7 +164,7 @@ class SensorSearch:
                 "" not in survey.texts(it) and (it in named or survey.shares_times(it))
                 for it in chosen
             ),
-            are_numbers=self._texts.isdisjoint(chosen),
+            are_numbers=not self._columns.mostly(lambda it: form_of(it) in (WORD, DIGITS), chosen),
             constant={each: self._columns.cells(each)[0] for each in roles[_Role.ONE_NAME]},
         )
 
