@@ -1,4 +1,9 @@
-"""Reads xls, the format of Excel 5 to 2003 ([MS-XLS]), also without its container."""
+"""Reads xls, the format of Excel 5 to 2003 ([MS-XLS]), also without its container.
+
+xlrd 2.0.2 gives errors, formats and merged cells too, but its memory has no bound: it follows a
+circular chain of small sectors for ever, so a damaged upload of 6 kB would end the explorer. It
+also loads a whole sheet before a limit can be checked, and fails on a wrong count of shared texts.
+"""
 
 import struct
 from collections.abc import Iterator
