@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
@@ -244,7 +245,7 @@ def _agreeing(
         samples = source.usual()
         return samples, _compare(proven, samples, drops_repeats=drops_repeats)
     except LedgerError as error:
-        for samples in source.readings():
+        for samples in chain(source.readings(), source.earlier_readings()):
             with suppress_codes(Code.SAMPLES_DIFFER, error.code):
                 return samples, _compare(proven, samples, drops_repeats=drops_repeats)
         for samples in source.readings():
@@ -252,6 +253,12 @@ def _agreeing(
                 _compare(proven, samples, drops_repeats=True)
                 error.detail += ". Without its exact repeats it agrees: add --drop-repeats"
                 break
+        else:
+            if error.code is Code.SAMPLES_DIFFER and any(it.zoneless for it in source.readings()):
+                error.detail += (
+                    ". Its times have no zone, and were read as UTC: if they are local, first add"
+                    " --zone, such as --zone Europe/Berlin"
+                )
         raise
 
 

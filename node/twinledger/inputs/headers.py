@@ -26,8 +26,10 @@ _NO_UNIT: Final = re.compile(
 )
 _CANDIDATE: Final = re.compile(
     r"\([^(]{1,40}\)$|\[[^[]{1,40}\]$|\([^()]{1,40}\)|\[[^][]{1,40}\]|[°º][CF](?![^\W_])"
-    r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)"
+    r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)|(?<=, )%$"
 )
+_BEFORE_REMARK: Final = re.compile(r", ([^\s(]{1,20})(?= \([^():]+:[^()]+\)$)")
+"""Finds the unit in "RH, % (S/N: 205)"."""
 _QUALIFIERS: Final = re.compile(r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*")
 """Words that often follow a header's unit, as in "[psig] avg", and seldom a name in brackets."""
 _BEFORE_LABEL: Final = re.compile(r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$")
@@ -43,6 +45,7 @@ _MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 _FOREIGN: Final = re.compile(
     r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
     r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
+    r"|[万千](kwh?|m3|t)"
     r"|mils?|ips|kph|kts?|yd|kgf|m(bar|pa|wh?|hz|v|va|varh?)|k[gmv]|[kmg]b(ps)?|hrs|mins|msec)\)"
 )
 """Units of trades, and symbols whose case leaves their size open."""
@@ -63,6 +66,8 @@ def unit_in(header: str) -> str:
     What may be a label counts only if nothing else does. If several units remain, all are
     returned, and `to_model` chooses or refuses.
     """
+    if (match := _BEFORE_REMARK.search(header)) and read_unit(match[1]):
+        header = header[: match.end()]
     units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]
     units = [it for it in units if not may_be_label(it)] or [*_words(header), *units]
     return OR.join({read_unit(it) or it: unit_under(header, it) for it in units}.values())
@@ -89,6 +94,8 @@ def _words(header: str) -> Iterator[str]:
         if _BEFORE_AMOUNT.search(before) or _BEFORE_CONDITION.search(before):
             continue
         is_last = _QUALIFIERS.fullmatch(after)
+        if word.lower() == "meter" and not (before and is_last):
+            continue  # the device
         if len(word) > 1:
             is_sure = is_last and word != _MEDIUM_VOLTAGE and not before.rstrip(" _")[-1:].isdigit()
             yield f"{Mark.NONE if is_sure else Mark.LABEL}{{{word}}}"
@@ -103,6 +110,8 @@ def is_mere_word(unit: str) -> bool:
 
 def beyond_name(name: str, unit: str) -> str:
     """Returns no unit if it is a mere word of the value's own name, as in `engine_hours`."""
+    if re.fullmatch("[kMGmh][A-Z][A-Za-z]{0,3}", name) and not name.isupper():
+        return unit  # a name such as kWh is nothing but the unit
     return "" if is_mere_word(unit) and _readings(unit) <= _readings(unit_in(name)) else unit
 
 

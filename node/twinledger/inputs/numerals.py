@@ -14,6 +14,9 @@ SHORT_UNIT: Final = re.compile(
 """For a cell, which may as well be a text that begins with a digit."""
 ANY_UNIT: Final = re.compile(_NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?")
 """For a text that must be a number, such as 212 degreeFahrenheit."""
+CURRENCIES: Final = ("$", "€", "£")
+PREFIXED: Final = re.compile(r"([+-]?)(?:([%$€£]) ?(?!0\d)|(?<=[+-]) +)([+-]?[\d.,]+)")
+"""A cell such as + 20.5, %55 or -$0.09. $0040 is hexadecimal, and + 49 301 a telephone number."""
 _WITH_MARK: Final = {
     ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
     ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
@@ -33,7 +36,7 @@ class Numeral(NamedTuple):
     Attributes:
         digits: Its sign, digits and marks.
         exponent: Such as "e-5", or empty.
-        unit: What follows it, such as "bar", or empty.
+        unit: What stands beside it, such as "bar", or empty.
         marks: The decimal marks with which it is a number: ".", "," or both.
     """
 
@@ -52,7 +55,12 @@ def numeral_of(text: str, form: re.Pattern[str] = SHORT_UNIT) -> Numeral | None:
     """Returns the number in a text without outer spaces, if it is one."""
     if len(text) > _NUMERAL_CHARACTERS_MAX:
         return None
-    if not (match := form.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
+    text = text if text.isascii() else text.translate(_PLAIN)
+    match = form.fullmatch(text)
+    if not match and form is SHORT_UNIT and (prefixed := PREFIXED.fullmatch(text)):
+        sign, unit, digits = prefixed.groups("")
+        match = form.fullmatch(sign + digits + unit)
+    if not match:
         return None
     digits, exponent, unit = match.groups("")
     marks = "".join(mark for mark, it in _WITH_MARK.items() if it.fullmatch(digits))

@@ -62,6 +62,7 @@ gigawatt GW, horsepower hp, megajoule MJ, gigajoule GJ, kilowattHour KWh KWH kwh
 volt Volt Volts VDC VAC Vdc Vac, millibar mBar mb, kilometrePerHour kph kmh, hour hrs,
 minute mins, revolutionPerMinute min-1, degreeOfArc degrees degfromN, percent %r.F.,
 kilowattHour kWhr, wattHour Whr, wattPerSquareMetre Wm-2 W+1m-2, metrePerSecond m+1s-1,
+volt ACV DCV, ampere ACA DCA, millibar mbars mBars, percent vol-% Vol-% Vol.-% vol% Vol% %vol,
 kiloampere kA, milliampereHour mAh, voltAmpere VA, kilovoltAmpere kVA,
 megavoltAmpere MVA, voltAmpereReactive var VAr, kilovoltAmpereReactive kvar kVAr kVAR,
 kilovoltAmpereReactiveHour kvarh kVArh, ohm Ω Ohm, megahertz MHz, millilitre mL, gallon gal,

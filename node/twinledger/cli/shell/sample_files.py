@@ -10,22 +10,25 @@ import io
 import re
 import sys
 import tempfile
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
+from itertools import product
 from pathlib import Path
 from typing import Final
 
 from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
+from twinledger.exchange.questions import questions_of
 from twinledger.exchange.records import Gaps, Loss, Note, Record, Refusal, SampleRun, Tally, code_of
 from twinledger.exchange.tables import values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
     Kind,
+    Unwrapped,
     cell_text,
     kind_of,
     written,
@@ -33,15 +36,24 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import open_table
 from twinledger.exchange.tables.samples.reader import SampleReader
-from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
+from twinledger.exchange.tables.table import (
+    WRONG_WIDTH,
+    Block,
+    Table,
+    argument,
+    first_block,
+    quoted,
+)
+from twinledger.exchange.tables.text.code_pages import WESTERN
 from twinledger.exchange.tables.text.delimited import NO_LINE_END
 from twinledger.exchange.tables.text.wrappers import unwrapped
 from twinledger.exchange.tables.times import reader as times
+from twinledger.exchange.tables.times.stated_zones import stated_zone
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.inputs.headers import beyond_name, unit_in
 from twinledger.inputs.numbers import LOGGER, read_number
-from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.numerals import PREFIXED, numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.canonical import Timestamp
@@ -53,6 +65,9 @@ _FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
 """ISO 8601 would read the date and the value in 2026-03-01;12,5 as a time."""
 _EARLIEST_BARE_US: Final = 10**14
 """A smaller bare number is a row's number or a compact date rather than a time before 1973."""
+_NEVER_MEANT: Final = re.compile(r'^=".*"$|^[\0\x1a]|[\0\x1a]$')
+"""A formula or padding. Any other text of a plain file keeps all its characters."""
+_QUESTIONS_MAX: Final = 4
 _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
@@ -144,10 +159,55 @@ class SampleSource:
         """Returns the valid readings, for a caller that can tell which one is right."""
         return [each for each in (self.plain, self._table) if isinstance(each, SampleFile)]
 
-    @property
+    def earlier_readings(self) -> Iterator[SampleFile]:
+        """Yields what earlier versions may have recorded, so that their proofs stay of use.
+
+        They took cells literally, and heeded neither titles nor the columns beside the chosen one.
+        """
+        if isinstance(self._plain, SampleFile):
+            yield self._plain
+            return
+        with self._on_disk() as path:
+            for is_literal, has_one_time in product((False, True), repeat=2):
+                with suppress(LedgerError):
+                    yield self._earlier(path, is_literal=is_literal, has_one_time=has_one_time)
+
+    def _earlier(self, path: Path, *, is_literal: bool, has_one_time: bool) -> SampleFile:
+        mapping = self._options
+        for attempts_left in reversed(range(_QUESTIONS_MAX)):
+            try:
+                table = open_table(path, self.name, mapping)
+                table.titles = []
+                stated = stated_zone(table.header)
+                if stated and not (mapping.zone or stated.zone.startswith(("UTC", "GMT"))):
+                    mapping = replace(mapping, zone="UTC")  # a header could only give an offset
+                if is_literal:
+                    table.blocks = partial(_literal, table.blocks)
+                if has_one_time and not mapping.time:
+                    columns = SampleReader(
+                        table, mapping, None, self.series or "value"
+                    ).layout.times
+                    mapping = replace(mapping, time=_without_hours(table, columns))
+                samples = _samples_in(table, mapping, self.series, self.twin)
+                break
+            except LedgerError as error:
+                if (answered := _unasked(mapping, error)) == mapping or not attempts_left:
+                    raise
+                mapping = answered
+        how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
+        how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
+        how += ["cells are literal"] * is_literal
+        how += [f"the column {argument(each)} is ignored" for each in mapping.ignore]
+        how += [f"the time is in {argument(each)}" for each in mapping.time]
+        samples.notes.insert(0, ", ".join(how))
+        return samples
+
+    @cached_property
     def plain(self) -> SampleFile | None:
         """The samples by the rules for plain files; None if it is none, or options are given."""
-        return self._plain if isinstance(self._plain, SampleFile) else None
+        if not isinstance(plain := self._plain, SampleFile):
+            return None
+        return None if any(map(_NEVER_MEANT.search, plain.words.values())) else plain
 
     @property
     def _plain_fault(self) -> LedgerError | None:
@@ -168,11 +228,8 @@ class SampleSource:
     def _table(self) -> SampleFile | LedgerError:
         if not self.raw.strip():
             return LedgerError(Code.BAD_REQUEST, f"{self.name} has no samples")
-        mapping = replace(self.mapping, text=("*",) * self.as_text, number=(), tags=None)
-        naming = errors_naming(Path(self.name), Code.BAD_REQUEST)
-        with naming, tempfile.TemporaryDirectory() as folder:
-            path = Path(folder, "samples")  # the reader goes through a file several times
-            path.write_bytes(self.raw)
+        mapping = self._options
+        with self._on_disk() as path:
             try:
                 return _samples_in(
                     open_table(path, self.name, mapping), mapping, self.series, self.twin
@@ -182,6 +239,18 @@ class SampleSource:
                     error.detail = all_questions(partial(self._records, path), mapping, error)
                 code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
                 return LedgerError(code, error.detail)
+
+    @property
+    def _options(self) -> TableMapping:
+        return replace(self.mapping, text=("*",) * self.as_text, number=(), tags=None)
+
+    @contextmanager
+    def _on_disk(self) -> Iterator[Path]:
+        naming = errors_naming(Path(self.name), Code.BAD_REQUEST)
+        with naming, tempfile.TemporaryDirectory() as folder:
+            path = Path(folder, "samples")  # the reader goes through a file several times
+            path.write_bytes(self.raw)
+            yield path
 
     def _records(self, path: Path, mapping: TableMapping) -> Iterator[Record]:
         table = open_table(path, self.name, mapping)
@@ -200,6 +269,36 @@ class SampleSource:
         if len(are_gaps) > 1:
             return error  # the plain rules may have stopped at a mere gap
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
+
+
+def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
+    for block in blocks():
+        yield block._replace(columns=[[*map(_literal_cell, it)] for it in block.columns])
+
+
+def _literal_cell(cell: object) -> object:
+    if isinstance(cell, Unwrapped):
+        return cell.literal
+    is_prefixed = isinstance(cell, str) and PREFIXED.fullmatch(cell.strip())
+    return f'"{written(cell)}"' if is_prefixed else cell  # $5 was a text, as it is in JSON's quotes
+
+
+def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
+    """Returns the columns of a time but for those of bare numbers, such as an hour."""
+    cells = first_block(table).columns
+    kept = (i for i in columns if not all(written(it).isdecimal() for it in cells[i][:1]))
+    return tuple(map(table.reference, kept))
+
+
+def _unasked(mapping: TableMapping, error: LedgerError) -> TableMapping:
+    """Adds the answers that earlier versions took for granted."""
+    options = mapping.given()
+    for question in questions_of(error):
+        for answer in question.answers:
+            if [*answer.options] == ["ignore"] or answer.options == {"encoding": WESTERN}:
+                options = answer.added_to(options)
+                break
+    return TableMapping.of(options)
 
 
 def read_samples(path: Path) -> SampleFile:
@@ -223,7 +322,7 @@ def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> Samp
             unit = beyond_name(series, unit_in(row[-1].strip()))
             continue
         time_text, text = map(str.strip, row)
-        if _FOREIGN_SEPARATOR.search(time_text) or unwrapped(text).strip("\0\x1a") != text:
+        if _FOREIGN_SEPARATOR.search(time_text):
             return None
         time_us, zoneless = parse_time(time_text)
         try:
@@ -264,7 +363,9 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
     if (table.times_us, table.values) == (plain.times_us, plain.values):
         return True
     words, rows = plain.words, zip(table.lines, table.texts, table.values, strict=True)
-    return any(words.get(line) == text != value for line, text, value in rows)
+    return any(
+        line in words and unwrapped(words[line]) == text != value for line, text, value in rows
+    )
 
 
 def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> SampleFile:

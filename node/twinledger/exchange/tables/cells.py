@@ -42,6 +42,18 @@ class Kind(Enum):
     WORD = auto()
 
 
+class Unwrapped(str):
+    """A cell without what a spreadsheet wrapped around it. `literal` is what the file has."""
+
+    __slots__ = ("literal",)
+    literal: str
+
+
+def is_marked_as_text(cell: object) -> bool:
+    """Returns whether a cell was written like ="0071" or '0071."""
+    return isinstance(cell, Unwrapped) and cell.literal.lstrip().startswith(("=", "'"))
+
+
 def kind_of(cell: object) -> Kind:
     """Returns the kind of a cell that is no gap and has no outer spaces."""
     if isinstance(cell, bool):
@@ -114,4 +126,4 @@ def value_label(value: CanonicalValue, length_max: int) -> str:
 
 def _is_plain_word(text: str) -> bool:
     is_word = bool(_WORD.fullmatch(text)) and kind_of(text) is Kind.WORD
-    return is_word and text.lower() not in GAPS_AMONG_NUMBERS
+    return is_word and text.lower() not in GAPS_AMONG_NUMBERS and "_x000" not in text

@@ -194,7 +194,7 @@ class Members:
             files = listed(map(_label, self.tables))
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail} {files}; name a file to import it")
         self._keep(lambda it: not isinstance(it.format, Unread), "are no tables")
-        self._keep(lambda it: not _describes(it.name), "only describe the data")
+        self._keep(lambda it: not self._describes(it), "only describe the data")
         key = self.mapping.id or self.mapping.source_column
         self._keep(self._holds_data, f"have no column {quoted(key)}" if key else "have no samples")
 
@@ -225,23 +225,29 @@ class Members:
             return True
         if member.format is not Format.TEXT:
             return has_sheet_of_data(member.path, self.name_of(member.name), self.mapping)
-        with member.path.open(encoding=unicode_form(member.path), errors="replace") as file:
-            text = re.sub("[\0\"'=]", "", file.read(_START_CHARACTERS))
         key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
         if key and (given or not re.fullmatch(r"[\w .#/-]+", key, re.ASCII)):
             return True  # only the reader can find such a column
-        separator = re.escape(given) if len(given) == 1 else "[,;|\t]"
-        rows = (re.split(separator, each) for each in text.splitlines())
-        return holds_data((it if key or it[1:] else it[0].split() for it in rows), self.mapping)
+        return holds_data(self._first_rows(member), self.mapping)
+
+    def _describes(self, member: Member) -> bool:
+        name = _stem(PurePosixPath(member.name).name)
+        rows = self._first_rows(member) if member.format is Format.TEXT else ()
+        return member.name.lower().endswith(_NO_TABLES) or is_description(name, rows)
+
+    def _first_rows(self, member: Member) -> Iterator[list[str]]:
+        """Splits the start of a text roughly, without any question."""
+        with member.path.open(encoding=unicode_form(member.path), errors="replace") as file:
+            text = re.sub("[\0\"'=]", "", file.read(_START_CHARACTERS))
+        key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
+        for line in text.splitlines():
+            cells = re.split(re.escape(given) if len(given) == 1 else "[,;|\t]", line)
+            yield cells if key or cells[1:] else line.split()
 
 
 def _label(member: Member) -> str:
     what = f" ({member.format.what})" if isinstance(member.format, Unread) else ""
     return argument(member.name) + what
-
-
-def _describes(member: str) -> bool:
-    return member.lower().endswith(_NO_TABLES) or is_description(PurePosixPath(member).name)
 
 
 def _stem(member: str) -> str:
@@ -252,4 +258,8 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     """Returns a name without dates near these times. Other numbers may be those of sensors."""
     years = {1970 + each // _YEAR_US + step for each in (first_us, last_us) for step in (-1, 0, 1)}
     pattern = _DATE.replace("YEAR", f"(?:{'|'.join(map(str, sorted(years)))})")
-    return re.sub(pattern, "", _stem(member).lower())
+    # A whole date may be that of the export, but a bare year must be one of the data.
+    margin_us = _YEAR_US // 100
+    own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
+    others = {str(each) for each in years if each not in own}
+    return re.sub(pattern, lambda it: it[0] if it[0] in others else "", _stem(member).lower())

@@ -25,7 +25,7 @@ from twinledger.exchange.tables.registers import (
 )
 from twinledger.exchange.tables.samples.reader import SampleReader
 from twinledger.exchange.tables.table import Table
-from twinledger.exchange.tables.text.stray_bytes import open_text
+from twinledger.exchange.tables.text.opening import open_text
 from twinledger.exchange.tables.workbooks.sheets import open_sheet
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming

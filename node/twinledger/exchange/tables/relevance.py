@@ -6,17 +6,24 @@ from itertools import accumulate, islice
 from typing import Final
 
 from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
+from twinledger.exchange.tables.headings.shapes import (
+    EMPTY,
+    NUMBER,
+    NUMERIC_TIME,
+    TIME,
+    TIME_OF_DAY,
+    WORD,
+    Shape,
+    form_of,
+)
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import folded
-from twinledger.inputs.dates import looks_like_time
 
 _ROWS_EXAMINED: Final = 1000
 _COLUMNS_EXAMINED: Final = 100
 _ROWS_OF_DATA: Final = 5
-_TIME: Final = re.compile(
-    r"\d{1,4}[-./]\w{1,3}[-./]\d\d|\d\d?:\d\d|1\d{9}|(19|20)\d\d(\b|[01]\d[0-3]\d)"
-)
-_NUMBER: Final = re.compile(r"[-+]?\.?\d")
+_YEAR_OR_DATE: Final = re.compile(r"\d{1,4}[-./]\w{1,3}[-./]\d\d|(19|20)\d\d\b")
+"""A doubtful table is kept, so this is enough of a time."""
 _DESCRIPTION: Final = re.compile(
     r"(?<![a-z])(read ?me|lies ?mich|lisez.?moi|licen[cs]e|copying|change ?log|citation"
     r"|meta ?dat(a|en)|disclaimer)(?![a-z])"
@@ -28,9 +35,15 @@ _BESIDE_DATA: Final = re.compile(
 )
 
 
-def is_description(name: str) -> bool:
-    """Returns whether a file is called like one that describes others."""
-    return bool(_DESCRIPTION.search(folded(name)))
+def is_description(name: str, rows: Iterable[Sequence[object]] = ()) -> bool:
+    """Returns whether a file is called like one that describes others, and is no plain log."""
+    if not (match := _DESCRIPTION.search(folded(name))):
+        return False
+    if match[0] == match.string or (match[0].startswith("meta") and not match.start()):
+        return True
+    forms = [Shape((0, it)).forms for it in islice(rows, _ROWS_EXAMINED) if it]
+    samples = sum(it[0] in (TIME, NUMERIC_TIME) and NUMBER in it for it in forms)
+    return not samples or 2 * samples < len(forms)
 
 
 def is_side_sheet(name: str) -> bool:
@@ -50,7 +63,7 @@ def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
         elif len(cells) > 1:
             if _is_time(cells[0]) or is_exported_register(cells) or names_relationships(cells):
                 return True
-            numbers = [bool(_NUMBER.match(each)) for each in cells]
+            numbers = [form_of(each) not in WORD + EMPTY for each in cells]
             has_time = any(map(_is_time, cells)) and (numbers[0] or bool(cells[2:]))
             are_timed.append(has_time or (numbers[0] and any(numbers[1:])))
     # Titles may be many, so it is enough if most rows from some row on have times.
@@ -61,4 +74,4 @@ def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
 
 
 def _is_time(cell: str) -> bool:
-    return bool(_TIME.match(cell)) or looks_like_time(cell)
+    return form_of(cell) in (TIME, NUMERIC_TIME, TIME_OF_DAY) or bool(_YEAR_OR_DATE.match(cell))

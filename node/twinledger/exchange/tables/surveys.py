@@ -9,10 +9,11 @@ from typing import Final, NamedTuple
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import (
     Kind,
+    is_marked_as_text,
 )
 from twinledger.exchange.tables.table import Table, argument, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
-from twinledger.inputs.numerals import Numeral, numeral_of
+from twinledger.inputs.numerals import CURRENCIES, PREFIXED, Numeral, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
 
@@ -64,6 +65,7 @@ class Survey:
     """An example for each mark that may separate thousands or decimals."""
     units: dict[str, tuple[int, str]] = field(default_factory=dict)
     with_unit: int = 0
+    begins_as_text: bool = False
     code: tuple[int, str] | None = None
     version: tuple[int, str] | None = None
 
@@ -108,8 +110,8 @@ class TypeRules:
         """Returns the kind of all values of a subject."""
         numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
         words = survey.counts[Kind.WORD]
-        if subject.forced:
-            return subject.forced
+        if subject.forced or self._is_meant_as_text(subject, survey):
+            return subject.forced or Kind.WORD
         if self._style is Style.REGISTER:
             # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
             if words > numbers + booleans or (survey.likely_code and not self._table.separator):
@@ -135,6 +137,16 @@ class TypeRules:
         if booleans and booleans >= words and not (words and self._style is Style.EXACT):
             return Kind.BOOLEAN
         return Kind.WORD if survey.counts else Kind.NUMBER
+
+    def _is_meant_as_text(self, subject: Subject, survey: Survey) -> bool:
+        """Some programs wrap every cell, so ="73.9" is a number. But ="0071" is a code."""
+        code = survey.likely_code
+        is_code = bool(code and is_marked_as_text(code[1])) and not subject.is_quantity
+        if self._style is not Style.REGISTER:
+            return is_code and survey.begins_as_text and not survey.decimal_marks
+        # A property has no place for the currency of $5.
+        has_prefix = any(PREFIXED.fullmatch(cell.strip()) for _, cell in survey.units.values())
+        return is_code or (has_prefix and not self._strips_units)
 
     def check_codes(self, subject: Subject, survey: Survey) -> None:
         """Adds a doubt if a number may be a code, such as 0071."""
@@ -183,7 +195,9 @@ class TypeRules:
             self._doubts.add(sentence, "text convert", line=line, answers=answers)
             return unit
         is_apart = self._style is not Style.REGISTER and " " in cell.strip() and read_unit(unit)
-        is_sure = is_whole and self._style is not Style.EXACT and (_is_sure_unit(unit) or is_apart)
+        is_price = self._style is Style.SAMPLES and unit in CURRENCIES
+        is_sure = _is_sure_unit(unit) or is_apart or is_price
+        is_sure = is_sure and is_whole and self._style is not Style.EXACT
         if self._strips_units or is_sure:
             return unit
         if not subject.forced:

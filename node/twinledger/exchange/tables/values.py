@@ -18,6 +18,7 @@ from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
     Kind,
+    is_marked_as_text,
     kind_of,
     written,
 )
@@ -201,6 +202,8 @@ class ValueReader:
     def _plain(self, cells: Sequence[Any], mark: str | None) -> list[Any] | None:
         if not cells:
             return []
+        if self._formats is None and is_marked_as_text(cells[0]):
+            return None  # a later cell may show that all are codes
         if self._table.separator or (types := set(map(type, cells))) == {str}:
             values = self._plain_texts("\n".join(cells), mark)
         else:
@@ -320,6 +323,8 @@ class ValueReader:
 
     def _add(self, survey: Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
         filled = [each for each in cells if each not in self._quick_gaps]
+        if filled and not survey.counts:
+            survey.begins_as_text = is_marked_as_text(filled[0])
         counts: Iterable[tuple[Any, int]]
         if representative := self._representative(filled):
             counts = [(representative[0], len(filled))]

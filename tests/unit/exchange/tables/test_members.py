@@ -138,3 +138,14 @@ def test_one_limit_counts_for_all_that_a_file_unpacks_to(monkeypatch):
 def test_damage_and_formats_that_are_not_read_are_named(content, words):
     with refused(Code.FILE_UNREADABLE, words):
         read(content)
+
+
+@pytest.mark.parametrize("name", ["b_with_metadata", "license_plate_counts"])
+def test_a_log_is_read_although_its_name_has_a_word_of_descriptions(name):
+    files = {"a.csv": MARCH, f"{name}.csv": APRIL}
+    assert f"p {name} Temp" in read(zip_of(files), combine="apart").series
+
+
+def test_a_number_that_is_not_the_year_of_the_data_may_name_a_sensor():
+    with refused(Code.FILE_AMBIGUOUS, "--combine apart"):
+        read(zip_of({"room-2025.csv": MARCH, "room-2026.csv": APRIL}))

@@ -68,11 +68,15 @@ def test_a_code_page_that_the_words_prove_is_used_and_stated(tmp_path, page, nam
     assert f"encoding {page.upper()}" in reading.notes[0]
 
 
-def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path):
-    notes = read(tmp_path, CLEAN.replace("°C", "vzorčna").encode("cp1250"), twin="p").notes
-    assert "a.csv: if 'vzorèna' should be 'vzorčna', add --encoding cp1250" in notes
-    notes = read(tmp_path, CLEAN.replace("°C", "Kühler m³").encode("cp1252"), twin="p").notes
-    assert "--encoding" not in str(notes)
+@pytest.mark.parametrize("word", ["vzorčna", "č", "točke", "uređaja", "diagramă"])
+def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path, word):
+    with refused(Code.FILE_AMBIGUOUS, f"add --encoding cp1250 for '{word}', or"):
+        read(tmp_path, CLEAN.replace("°C", f"{word}.1").encode("cp1250"), twin="p")
+
+
+def test_a_capital_inside_a_word_makes_a_code_page_less_likely():
+    with refused(Code.FILE_AMBIGUOUS, "add --encoding mac-roman for 'Température'"):
+        code_page_of(["Température".encode("mac-roman")], "a")
 
 
 def test_the_advice_for_a_file_in_two_encodings_keeps_the_words_of_both(tmp_path):
@@ -135,3 +139,23 @@ def test_what_only_looks_like_a_wrapper_stays(text):
 def test_the_cells_of_an_exported_table_are_exact(tmp_path):
     reading = read(tmp_path, f"time,twin,series,value\n{T1},'7,a_x000D_,1\n")
     assert list(reading.series) == ["'7 a_x000D_"]
+
+
+@pytest.mark.parametrize(
+    ("cells", "values"),
+    [
+        (('="12"', '="0071"'), ["12", "0071"]),
+        (("+ 20.5", "-  3.5"), [20.5, -3.5]),
+        (("%55", "%56.5"), [55, 56.5]),
+        (("$0.09", "-$1.50"), [0.09, -1.5]),
+        (("$0040", "+ 49 301"), ["$0040", "+ 49 301"]),
+    ],
+)
+def test_what_stands_before_digits_tells_numbers_from_codes(tmp_path, cells, values):
+    reading = read(tmp_path, f"time,v\n{T1},{cells[0]}\n{T2},{cells[1]}\n", twin="p")
+    assert [(it, type(it)) for _, it in reading.series["p v"]] == [(it, type(it)) for it in values]
+
+
+def test_a_register_keeps_marked_codes_and_prices_as_texts(tmp_path):
+    reading = read(tmp_path, 'id,code,price\na,="0071",$5\n', id="id")
+    assert reading.twins["a"].reported == {"code": "0071", "price": "$5"}

@@ -1,5 +1,5 @@
 """Opens tables that are text, with Python's own libraries only.
 
-Read in this order: ``delimited`` with ``aligned`` and ``wrappers`` (the cells), ``encodings`` with
-``code_pages`` and ``stray_bytes`` (the characters), and ``nem`` (a format of meters).
+Read in this order: ``opening``, ``encodings`` with ``code_pages`` (the characters), ``delimited``
+with ``aligned`` and ``wrappers`` (the cells), and ``nem`` (a format of meters).
 """

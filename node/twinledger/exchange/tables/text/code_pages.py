@@ -16,9 +16,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from twinledger.exchange.questions import Doubts, FileAnswer
-from twinledger.exchange.records import advising
 from twinledger.exchange.tables.table import quoted
-from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import LedgerError
 
 WESTERN: Final = "cp1252"
@@ -127,6 +125,12 @@ _NOT_TURKISH: Final = (
     "[áéíóúæø]|(?<!V)þ[rvj]|[rfg]ð|[aou]ði|[eiö]ð[ua]|ýC+o|ýC+in?g?\\b|[iö]ð\\b|(au|e[iy])ð"
 )
 """Icelandic has ð, þ and ý where Turkish has ğ, ş and ı. Turkish vowels harmonize."""
+_RARE_IN_WEST: Final = (
+    "^è$|èk|(?<![glmcsrp])èn(?!c)|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
+    "|ý(?!st)|^með|reð|eða|[a-z]{3}[³¹][^\\W_]|(?<!ir)mã(?![oe])"
+)
+"""Possible in the west, but more often č, ć, ř, đ, ł, ă or ı, as in "è. 1" and "toèke"."""
+_UNCERTAIN: Final = "not UTF-8, and its encoding is not certain"
 _SIGN: Final = (
     r"[°º](?=[CFKNSEWO]|[cf]\b)(?<![A-Z]{2}º)(?![A-Z]{3})|°|[µμ](?=[a-zA-ZΩ]{0,4}\b)"
     r"|(?:(?<=[mMsR])|(?<=ft|in))[²³](?![aeouy])|(?<![^\W\d_])[a-ik-rt-zA-Z]?[¹²³ºª¼½¾](?![^\W\d_])"
@@ -157,6 +161,9 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
         return "utf-8"
     western = _reading(WESTERN, words)
     if not western.faults_in_one_language and not in_utf8:
+        if rivals := _rivals(words):
+            example = next(i for i, it in enumerate(rivals[0].words) if it != western.words[i])
+            raise _question(name, line, _UNCERTAIN, [*rivals, western], example)
         return WESTERN
     best, *others = readings = _readings(words)
     example = max(western.odd or [0], key=lambda i: best.words[i] != western.words[i])
@@ -173,7 +180,7 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     likely = likely[:_ANSWERS_MAX]
     likely += [it for it in readings if it.words == western.words and it not in likely]
     example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
-    raise _question(name, line, "not UTF-8, and its encoding is not certain", likely, example)
+    raise _question(name, line, _UNCERTAIN, likely, example)
 
 
 def decoded(raw: bytes, encoding: str) -> str:
@@ -190,17 +197,13 @@ def decoded(raw: bytes, encoding: str) -> str:
     return re.sub(rb"[\x80-\xff][\x40-\xff]*", in_utf8, raw.removeprefix(BOM_UTF8)).decode()
 
 
-def other_reading(pieces: Iterable[bytes]) -> str | None:
-    """Returns a note if a text that passes for CP1252 is as well spelled in a similar code page."""
-    words = _words(pieces)
-    for page in ("cp1250", "cp1254", "cp1257"):
-        pairs = ((it.decode(WESTERN, "replace"), it.decode(page, "replace")) for it in words)
-        pair = next((it for it in pairs if it[0] != it[1] and it[1].isalpha()), None)
-        is_unit = pair and not _parts(pair[0])
-        if pair and not is_unit and not _reading(page, words).faults_in_one_language:
-            note = f"if {quoted(pair[0])} should be {quoted(pair[1])}, add --encoding {page}"
-            return advising(note, "encoding", weight=Weight.NOTE)
-    return None
+def _rivals(words: Sequence[bytes]) -> list[_Reading]:
+    """Returns the flawless readings of a text that passes for CP1252, but not plainly."""
+    texts = {i: each.decode(WESTERN, "replace") for i, each in enumerate(words)}
+    rare = [i for i, each in texts.items() if re.search(_RARE_IN_WEST, each.lower())]
+    readings = (_reading(page, words) for page in ("cp1250", "cp1254", "cp1257") if rare)
+    flawless = (each for each in readings if not each.faults_in_one_language)
+    return [it for it in flawless if any(it.words[i] != texts[i] for i in rare)]
 
 
 def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence[bytes]) -> bool:
@@ -279,7 +282,8 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
     ]
     odd = sorted(set.intersection(*misfits))
     is_known = re.search(_KNOWN_WORD, text) and 2 * len(odd) <= len(words)
-    rank = list(_PAGES).index(page)
+    has_inner_capital = any(re.search("[a-z][À-Þ]", each) for each in words)
+    rank = list(_PAGES).index(page) + len(_PAGES) * has_inner_capital
     return _Reading(not is_known, len(odd), min(map(len, misfits)), rank, page, words, odd)
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from twinledger.exchange.tables.cells import FORMULA_SIGN
+from twinledger.exchange.tables.cells import FORMULA_SIGN, Unwrapped
 from twinledger.inputs.dates import looks_like_time
 
 _INVISIBLE: Final = "\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u2060\ufeff"
@@ -41,11 +41,11 @@ def unwrapper(first_line: str) -> Callable[[str], str]:
 
 
 def as_quoted(line: str, separator: str) -> str:
-    """Returns a line of CSV with "a,b" for ="a,b", if it has no other quotes."""
+    """Returns a line of CSV in which ="a,b" is quoted as one cell, if it has no other quotes."""
     if '="' not in line:
         return line
     edge = re.escape(separator)
-    result, count = re.subn(rf'(?<![^{edge}])=("[^"]+")(?![^{edge}\r\n])', r"\1", line)
+    result, count = re.subn(rf'(?<![^{edge}])=("[^"]+")(?![^{edge}\r\n])', r'"="\1""', line)
     return result if line.count('"') == 2 * count else line
 
 
@@ -59,9 +59,17 @@ def unwrapped(cell: str) -> str:
         text = visible
     is_guard = text.startswith("'") and not text.endswith("'")
     is_guard = is_guard and bool(_GUARDED.fullmatch(text, 1) or looks_like_time(text[1:]))
-    return text[1:] if is_guard else text
+    return _in_place_of(cell, text[1:] if is_guard else text)
 
 
 def _without_formula(cell: str) -> str:
     match = _TEXT_FORMULA.fullmatch(cell)
-    return match[1].replace('""', '"') if match else cell
+    return _in_place_of(cell, match[1].replace('""', '"')) if match else cell
+
+
+def _in_place_of(cell: str, text: str) -> str:
+    if text == cell:
+        return cell
+    result = Unwrapped(text)
+    result.literal = cell
+    return result

@@ -1,4 +1,4 @@
-"""Opens a text file in spite of a logger's padding, or of odd bytes in its titles.
+"""Opens any text file, also one with a logger's padding, or with odd bytes in its titles.
 
 Such a file is read from a mended copy. NUL bytes in the middle of a value stay a reason to refuse
 it: a card that loses power leaves them in place of data.
@@ -16,7 +16,7 @@ from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import HEAD_ROWS, Table, first_block
-from twinledger.exchange.tables.text.code_pages import MIXED, other_reading
+from twinledger.exchange.tables.text.code_pages import MIXED
 from twinledger.exchange.tables.text.delimited import open_delimited
 from twinledger.exchange.tables.text.encodings import (
     LINE_CHARACTERS_MAX,
@@ -73,14 +73,11 @@ def _open_mixed(path: Path, name: str, mapping: TableMapping) -> Table:
 def _opened(path: Path, name: str, mapping: TableMapping) -> Table | LedgerError:
     """Returns the table, or the error if it is about the encoding."""
     try:
-        table = open_delimited(path, name, mapping)
+        return open_delimited(path, name, mapping)
     except LedgerError as error:
         if "encoding" not in advised_options(error):
             raise
         return error
-    if table.is_encoding_assumed and (note := other_reading(pieces_of(path))):
-        table.notes.append(note)
-    return table
 
 
 def _unpadded(path: Path) -> Iterator[bytes]:

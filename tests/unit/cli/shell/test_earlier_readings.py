@@ -1,0 +1,50 @@
+"""What an earlier release recorded from a file can still be proven with that file."""
+
+import pytest
+
+from twinledger.cli.shell.sample_files import SampleSource
+from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.inputs.times import parse_time
+
+DAYS = "2026-03-14", "2026-03-15"
+TIMES_US = [parse_time(each)[0] for each in DAYS]
+
+
+@pytest.mark.parametrize(
+    ("text", "values"),
+    [
+        ("# Timezone: UTC+2\ntime;v\n{} 00:00;1\n{} 00:00;2\n", [1, 2]),
+        ("time (Europe/Berlin);v\n{} 00:00;1\n{} 00:00;2\n", [1, 2]),
+        ("# missing: -999\ntime;v\n{};-999\n{};2\n", [-999, 2]),
+        ("time,sensor,v\n{},a,1\n{},b,2\n", [1, 2]),
+        ("date,hour,v\n{},5,1\n{},8,2\n", [1, 2]),
+        ("time;v\n{};'26\n{};a_x000A_b\n", ["'26", "a_x000A_b"]),
+        ('time,v\n{},="01"\n{},="02"\n', ['="01"', '="02"']),
+        ("time;v\n{};$5\n{};+ 6\n", ["$5", "+ 6"]),
+        ("time;v\n{};Èas\n{};b\n", ["Èas", "b"]),
+    ],
+)
+def test_the_reading_of_an_earlier_release_is_still_found(text, values):
+    source = SampleSource("a", text.format(*DAYS).encode("cp1252"), series="v")
+    assert (TIMES_US, values) in [(it.times_us, it.values) for it in source.earlier_readings()]
+
+
+def test_an_earlier_reading_says_what_it_passes_over():
+    raw = "time,sensor,v\n{},a,1\n{},b,2\n".format(*DAYS).encode()
+    note = next(SampleSource("a", raw, series="v").earlier_readings()).notes[0]
+    assert "times are in UTC, the column sensor is ignored" in note
+
+
+@pytest.mark.parametrize("as_text", [False, True])
+@pytest.mark.parametrize("texts", [["'26", "'-x"], ["a_x000A_b", "a\u200bb"], ["$5", "$6"]])
+def test_the_texts_of_a_plain_file_keep_all_their_characters(texts, as_text):
+    raw = "time,value\n{0},{2}\n{1},{3}\n".format(*DAYS, *texts).encode()
+    assert SampleSource("a", raw, as_text=as_text).usual().values == texts
+
+
+@pytest.mark.parametrize("text", ["a_x000A_b", "'26", '="1"', "$5", "a\u200b"])
+def test_a_printed_text_is_read_back_as_a_table_too(text):
+    cell = cell_text(text, among_numbers=False).replace('"', '""')
+    raw = f'time,value\n{DAYS[0]},"{cell}"\n'.encode()
+    assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == [text]
