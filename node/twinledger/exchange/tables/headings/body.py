@@ -220,7 +220,7 @@ class Body:
         # Between rows that spaces separate, a heading comes word by word.
         words = (tuple(" ".join(each.filled).split()) for each in heading.rows)
         self._known.update(each for each in words if len(each) > len(heading.header))
-        self._titles = set(map(heading.title, heading.titles))
+        self._titles = {heading.title(it) for it in heading.titles if not it.hides_readings}
         labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
         self._title_words = set(map(_first_word, labels)) - {""}
         self._label = labels[-1] if labels else None

@@ -29,6 +29,7 @@ from twinledger.ledger.untrusted import printable
 HEADING_ROWS_MAX: Final = 12
 """How many rows of names, units and types are looked for."""
 _ROWS_COMPARED: Final = 50
+_RUN_MIN: Final = 4
 _WEIGHT_OF_TIME: Final = 4
 _HALF: Final = 0.5
 _SERIAL: Final = lazy_pattern(r"\d{4}")
@@ -84,7 +85,8 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
             is_data |= len(run) > 1 and (has_numbers or is_alike)
         else:
             is_data = is_alike and (run[0] > header or row.forms == usual.forms)
-        if is_data:
+        is_like_data = row.forms == usual.forms or (row.forms[0] == TIME and has_numbers)
+        if is_data or (is_like_data and len(run) >= _RUN_MIN and row.forms[0] != WORD):
             return run[0], anchor
     return heaviest[0], main
 

@@ -25,7 +25,7 @@ from twinledger.exchange.tables.table import (
     argument,
     quoted,
 )
-from twinledger.exchange.tables.time_headers import words
+from twinledger.exchange.tables.time_headers import part_named, words
 from twinledger.exchange.tables.values import ValueReader
 from twinledger.inputs.headers import beyond_name, may_be_label, unit_under
 from twinledger.inputs.unit_names import read_unit
@@ -153,10 +153,11 @@ class SeriesTypes:
         is_long = bool(key.series) and not self._layout.values[key.column]
         name = key.series if is_long else self._table.reference(key.column)
         header = self._table.header[key.column]
+        unit = self._unit_above(key.column)
         return Subject(
             name if self._one_series is None else "",
             forced,
-            is_quantity=not may_be_label(unit := self._unit_above(key.column)) and bool(unit),
+            is_quantity=bool(part_named(header) or (unit and not may_be_label(unit))),
             is_state=not is_long and bool(STATE.search(words(header))),
             unit=self._wanted_unit(key),
         )
