@@ -141,8 +141,11 @@ def format_of(path: Path, name: str) -> Format | Unread:
 
 def _of_zip(path: Path, name: str) -> Format | Unread:
     with open_zip(path, name) as package:
-        if {"content.xml", "mimetype"} <= set(package.namelist()):
-            with package.open("mimetype") as stream:
+        names = set(package.namelist())
+        # Google Sheets has written the type only into the manifest.
+        typed = [each for each in ("mimetype", "META-INF/manifest.xml") if each in names]
+        if typed and "content.xml" in names:
+            with package.open(typed[0]) as stream:
                 is_sheet = b"spreadsheet" in stream.read(_START_BYTES)
             return Format.ODS if is_sheet else Unread("an OpenDocument text or drawing", _ASK)
         members = {each.lower().replace("\\", "/") for each in package.namelist()}

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from itertools import product
+from itertools import chain, product
 from pathlib import Path
 from typing import Final
 
@@ -67,6 +67,8 @@ _EARLIEST_BARE_US: Final = 10**14
 """A smaller bare number is a row's number or a compact date rather than a time before 1973."""
 _NEVER_MEANT: Final = re.compile(r'^=".*"$|^[\0\x1a]|[\0\x1a]$')
 """A formula or padding. Any other text of a plain file keeps all its characters."""
+_EARLIER_ZONE: Final = re.compile(r"(?i)((?<![a-z/])(utc|gmt) ?|[(\[])[+-][\d:]+[)\]]?$")
+"""The only zones in a header that earlier versions heeded."""
 _QUESTIONS_MAX: Final = 4
 _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
@@ -178,9 +180,9 @@ class SampleSource:
             try:
                 table = open_table(path, self.name, mapping)
                 table.titles = []
-                stated = stated_zone(table.header)
-                if stated and not (mapping.zone or stated.zone.startswith(("UTC", "GMT"))):
-                    mapping = replace(mapping, zone="UTC")  # a header could only give an offset
+                stating = [it for it in chain(table.header, *table.units) if stated_zone([it])]
+                if stating and not (mapping.zone or any(map(_EARLIER_ZONE.search, stating))):
+                    mapping = replace(mapping, zone="UTC")
                 if is_literal:
                     table.blocks = partial(_literal, table.blocks)
                 if has_one_time and not mapping.time:

@@ -68,7 +68,7 @@ def xls(more=b""):
     return b"".join(each.ljust(512, b"\0") for each in sectors) + stream.ljust(4096, b"\0")
 
 
-def ods(more=""):
+def ods(more="", typed="mimetype"):
     rows = (
         [f'"string"><p>{each}</p>' for each in HEADER],
         ['"string"><annotation><p>Hm</p></annotation><p>Plzeň</p>', *(it[2] for it in CELLS)],
@@ -76,7 +76,7 @@ def ods(more=""):
     lines = ("".join(f"<table-cell value-type={it}</table-cell>" for it in row) for row in rows)
     table = "".join(f"<table-row>{each}</table-row>" for each in lines)
     with zipfile.ZipFile(content := io.BytesIO(), "w") as package:
-        package.writestr("mimetype", "application/vnd.oasis.opendocument.spreadsheet")
+        package.writestr(typed, "application/vnd.oasis.opendocument.spreadsheet")
         package.writestr("content.xml", f'<t:table t:name="S">{table}{more}</t:table>')
     return content.getvalue()
 
@@ -153,3 +153,7 @@ def test_the_only_sheet_with_data_needs_no_option(tmp_path):
     assert "a.csv: sheets left out: Device, Events" in reading.notes
     with refused(Code.FILE_AMBIGUOUS, "add --sheet"):
         read(tmp_path, xlsx(North=data, South=data[:2]), twin="p")
+
+
+def test_an_ods_file_may_have_its_type_only_in_the_manifest(tmp_path):
+    assert "Plzeň" in read(tmp_path, ods(typed="META-INF/manifest.xml"), id=HEADER[0]).twins

@@ -126,8 +126,8 @@ _NOT_TURKISH: Final = (
 )
 """Icelandic has ð, þ and ý where Turkish has ğ, ş and ı. Turkish vowels harmonize."""
 _RARE_IN_WEST: Final = (
-    "^è$|èk|(?<![glmcsrp])èn(?!c)|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
-    "|ý(?!st)|^með|reð|eða|[a-z]{3}[³¹][^\\W_]|(?<!ir)mã(?![oe])"
+    "^è$|è[jk]|(?<![glmcsrp])èn(?![ct])|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
+    "|ý(?!st)|^með|reð|eða|aðiv|[a-z]{3}[³¹][^\\W_]|(?<!ir)mã(?![oe])"
 )
 """Possible in the west, but more often č, ć, ř, đ, ł, ă or ı, as in "è. 1" and "toèke"."""
 _UNCERTAIN: Final = "not UTF-8, and its encoding is not certain"
@@ -202,8 +202,11 @@ def _rivals(words: Sequence[bytes]) -> list[_Reading]:
     texts = {i: each.decode(WESTERN, "replace") for i, each in enumerate(words)}
     rare = [i for i, each in texts.items() if re.search(_RARE_IN_WEST, each.lower())]
     readings = (_reading(page, words) for page in ("cp1250", "cp1254", "cp1257") if rare)
-    flawless = (each for each in readings if not each.faults_in_one_language)
-    return [it for it in flawless if any(it.words[i] != texts[i] for i in rare)]
+    rivals: dict[tuple[str, ...], _Reading] = {}
+    for each in readings:
+        if not each.faults_in_one_language and any(each.words[i] != texts[i] for i in rare):
+            rivals.setdefault(tuple(each.words), each)
+    return list(rivals.values())
 
 
 def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence[bytes]) -> bool:
