@@ -37,6 +37,7 @@ MONTHS: Final = {
     if name[:length] != "jui"
 }
 """The number of each month, by its names and their abbreviations in lower case."""
+YEAR_MONTHS: Final = 12
 _WORD: Final = r"[^\W\d_]{3,10}"
 _DATE: Final = (
     r"\d{4}(?:[-/年]|\. ?)\d\d?(?:[-/月]|\. ?)\d\d?[.日]?"
@@ -110,6 +111,13 @@ def date_in(text: str) -> str:
     """Returns the date in a time; an empty text if it has none."""
     match = _date_and_clock(text)
     return match[1] if match else ""
+
+
+def dates_within(sentence: str) -> list[str]:
+    """Returns the dates among other words, as `parse_date` takes them."""
+    sentence = re.sub(r"(\w{3} +\d\d?) \d\d:[\d:]+(?: [A-Z]+)?( \d{4})", r"\1\2", sentence)
+    candidates = re.findall(rf"(?<![\w./-])(?=({_DATE})(?![\d:]|\.\d))", sentence)
+    return list(filter(looks_like_time, candidates))
 
 
 def clock_in(text: str) -> str:

@@ -1,7 +1,7 @@
 """Reads times in ISO 8601, as counts since 1970, or relative to a time that the caller gives."""
 
 import math
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Final, NamedTuple
 
@@ -49,6 +49,11 @@ class Time(NamedTuple):
         offset = time.utcoffset()
         clock_us = (time.replace(tzinfo=None) - WALL_EPOCH) // MICROSECOND
         return cls(clock_us, None if offset is None else offset // MICROSECOND)
+
+    def isoformat(self) -> str:
+        """Returns it in ISO 8601, with its offset if it has one."""
+        zone = None if self.offset_us is None else timezone(self.offset_us * MICROSECOND)
+        return (WALL_EPOCH + self.clock_us * MICROSECOND).replace(tzinfo=zone).isoformat()
 
 
 def read_time(text: str, dialect: Dialect, now_us: int) -> int | None:

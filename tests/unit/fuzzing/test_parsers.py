@@ -20,6 +20,7 @@ from hypothesis import Phase, given
 from hypothesis import settings as examples
 from hypothesis import strategies as st
 
+from tests.support.exchange.tables import read_file
 from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import create
 from tests.support.lengths import by_length, endurance, only_full
@@ -341,8 +342,7 @@ def test_an_archived_sample_beyond_the_calendar_is_refused_alone(time: str, tmp_
     assert (staging.sample_count, len([*staging.spool.refusals()])) == (2, 1)
 
 
-def test_a_short_year_that_can_only_come_first_asks_for_the_order(tmp_path: Path):
+def test_a_short_year_that_can_only_come_first_needs_no_order(tmp_path: Path):
     (file := tmp_path / "a.csv").write_text("t,x\n99-03-01T08:00Z,1\n")
-    with pytest.raises(LedgerError, match="has a year of two digits: add --time-format"):
-        stage(file, TableMapping(twin="a"))
+    assert read_file(file, twin="a").times == ["1999-03-01T08:00:00Z"]
     assert stage(file, TableMapping(twin="a", time_format="ymd")).sample_count == 1

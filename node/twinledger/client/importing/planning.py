@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice, starmap
+from itertools import islice
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -60,6 +60,7 @@ _Item = TypeVar("_Item")
 
 _TRIED_MAX: Final = 50
 """So many operations of each kind are simulated."""
+_UNLESS_OLD: Final = "Unless the data is that old, a clock was not set or a unit of time is wrong."
 _DOUBTS_MAX: Final = 8
 _EXAMINED_MAX: Final = 2_000
 _TURN: Final = 100
@@ -367,7 +368,9 @@ class Planner:
             part = operations_of(writes[start : start + _TURN])
             if len(doubted) < _DOUBTS_MAX:
                 doubted |= dict.fromkeys(doubts(part, self._session.time.now_us))
-            early = early or [*filter(None, starmap(early_warning, stated_times(part).items()))]
+            if not early:
+                times = stated_times(part).items()
+                early = [*filter(None, (early_warning(*it, _UNLESS_OLD) for it in times))]
             await asyncio.sleep(0)
         return [*islice(doubted, _DOUBTS_MAX), *early[:1]]
 

@@ -37,6 +37,7 @@ from twinledger.exchange.records import (
 )
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.positions import check_positions
+from twinledger.inputs.times import SECONDS_OR_MILLISECONDS
 from twinledger.ledger import escapes
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -276,7 +277,8 @@ class Staging:
         return run if len(valid) == len(run.lines) else _part(run, valid)
 
     def _check_sample(self, time_us: int, value: Any) -> None:
-        sample_of(Timestamp(time_us), value)
+        # A reader knows the unit of its times, so one of early 1970 is what the file says.
+        sample_of(0 if time_us in SECONDS_OR_MILLISECONDS else time_us, value)
         if type(value) in (list, dict):
             from_wire(to_message(value), self._limits)
             check_positions(value)

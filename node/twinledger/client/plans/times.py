@@ -67,11 +67,11 @@ def time_warning(
     return early_warning(part, times_us)
 
 
-def early_warning(part: TwinKey, times_us: Sequence[int]) -> Finding | None:
+def early_warning(part: TwinKey, times_us: Sequence[int], hint: str = WRONG_UNIT) -> Finding | None:
     """Returns the warning for a time in 1970, which as a datetime may be meant."""
     if min(times_us) not in EARLY_1970_US:
         return None
-    text = f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
+    text = f"{subject(part)} is dated in 1970. {hint}"
     return Finding("TIME_DOUBTFUL", text, twin=part[0], path=part[1])
 
 

@@ -32,7 +32,11 @@ END_WORDS: Final = lazy_pattern(
     r"\b(end(e|ing|time|date)?|stop|to|until|bis|fin|fine|fim|hasta|tot|eind\w*|till?|do)\b"
 )
 ELAPSED_WORDS: Final = lazy_pattern(
-    r"elapsed|duration|relative time|dauer|laufzeit|^(seconds|secs?|millis\w*|ms|minutes)$"
+    r"elapsed|duration|relative time|dauer|laufzeit"
+    r"|^(seconds|secs?|millis\w*|ms|minutes|x value)$"
+)
+HOUR_NAMES: Final = (
+    "hour|hr|hh|he|stunde|heure|hora|ora|uur|timme|godzina|godz|hodina|saat|tunti|час|時|时"
 )
 _PARTS: Final = {
     name: part
@@ -42,8 +46,7 @@ _PARTS: Final = {
         " kuukausi месяц 月",
         "day": "d day dy dd da dayofmonth tag jour dia giorno dag dzien den gun pv paiva день 日",
         "doy": "doy dayofyear jday julianday yday ddd",
-        "hour": "hour hr hh hh24 he hourending hourbeginning hourofday stunde heure hora ora uur"
-        " timme godzina godz hodina saat tunti час 時 时",
+        "hour": f"{HOUR_NAMES.replace('|', ' ')} hh24 hourending hourbeginning hourofday",
         "minute": "minute minutes min mi mn minuto minuut minut minuta dakika 分",
         "second": "second seconds sec ss sekunde sek seconde segundo secondo sekunda saniye 秒",
         "millisecond": "ms msec millisecond milliseconds millis millitm",
@@ -82,7 +85,11 @@ def part_named(header: str) -> str:
     return _PARTS.get("".join(it for it in given if it not in _FILLERS), "")
 
 
-def order_in(text: str) -> str | None:
-    """Returns "dmy", "mdy" or "ymd" if a text states one pattern of dates, such as MM/DD/YYYY."""
-    orders = {each.lastgroup for each in _ORDER.finditer(text)}
+def order_in(text: str, date: str = "") -> str | None:
+    """Returns "dmy", "mdy" or "ymd" if a text states one pattern of dates, such as MM/DD/YYYY.
+
+    A pattern with other marks than `date` does not count: something else has written that date.
+    """
+    marks = set(date).intersection("-/.")
+    orders = {each.lastgroup for each in _ORDER.finditer(text) if marks <= set(each[0])}
     return orders.pop() if len(orders) == 1 else None

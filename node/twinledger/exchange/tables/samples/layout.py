@@ -274,14 +274,18 @@ def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
     if first is not None and any(first < each < max(layout.values) for each in times):
         doubts.add(
             f"each of the columns {table.labels(times)} may hold the times of the values beside it:"
-            " import one at a time with --time COL and --column COL, or add --ignore"
-            f" {table.label(layout.unused[0])}",
+            " add --time COL=own for each, import one with --time COL and --column COL, or add"
+            f" --ignore {table.label(layout.unused[0])}",
             "time column ignore",
             answers=[
                 FileAnswer(
                     f"all values are of the time in {table.label(layout.times[0])}",
                     {"ignore": list(map(table.reference, layout.unused))},
-                )
+                ),
+                FileAnswer(
+                    "each value is of the last time before it",
+                    {"time": [f"{table.reference(it)}=own" for it in times]},
+                ),
             ],
         )
 

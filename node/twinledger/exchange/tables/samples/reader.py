@@ -35,14 +35,13 @@ from twinledger.exchange.tables.surveys import Style
 from twinledger.exchange.tables.table import (
     Block,
     Table,
-    first_block,
     listed,
     quoted,
     unused_cells,
 )
-from twinledger.exchange.tables.times.elapsed import started
-from twinledger.exchange.tables.times.intervals import LongTable, unfolded
+from twinledger.exchange.tables.times.intervals import LongTable
 from twinledger.exchange.tables.times.reader import NO_TIME, TimeReader, Times
+from twinledger.exchange.tables.times.reshaping import reshaped
 from twinledger.exchange.tables.values import GAP, Fault, ValueReader
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.canonical import Timestamp
@@ -77,14 +76,12 @@ class SampleReader:
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
         self._doubts = doubts = Doubts(table.name)
-        reshape = started if mapping.start or mapping.step else unfolded
-        table, mapping = reshape(table, mapping, doubts)
+        table, first, mapping = reshaped(table, mapping, doubts, one_series)
         if one_series is not None and isinstance(table, LongTable):
             detail = f"{table.name} has many samples in each row; only an import reads such a table"
             raise LedgerError(Code.BAD_REQUEST, detail)
         self._table, self._mapping, self._tags = table, mapping, tags
         self._is_one_series = one_series is not None
-        first = first_block(table)
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
         if not layout.times:
             raise doubts.error()

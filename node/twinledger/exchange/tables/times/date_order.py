@@ -1,7 +1,8 @@
 """Decides whether the day, the month or the year comes first in a table's dates.
 
 The evidence, the strongest first: dates that only one order can read, the steps between the rows,
-a pattern that the file states, and the custom that 1.2.2026 has the day first.
+a pattern or a date that the file states, and the custom that 1.2.2026 and 1-Feb-26 begin with
+the day.
 """
 
 import re
@@ -13,8 +14,11 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.table import quoted
+from twinledger.exchange.tables.time_headers import order_in
+from twinledger.exchange.tables.times.titles import certain_days
 from twinledger.inputs.dates import (
     ORDERS,
+    YEAR_MONTHS,
     UnknownOrderError,
     clock_in,
     date_in,
@@ -25,9 +29,9 @@ from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
 from twinledger.ledger.limits import DAY_US, HOUR_US
 
 FIRST: Final = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
+_HALF_DAY: Final = re.compile(r"(?i)\d\s?[ap]\.? ?m\b")
 _DATES_MAX: Final = 100_000
 _MONTH_DAYS: Final = range(28, 32)
-_MONTHS: Final = 12
 
 
 @dataclass(slots=True)
@@ -41,7 +45,10 @@ class _Date:
 
 
 def find_order(
-    blocks: Iterable[tuple[Sequence[int], Sequence[str]]], stated: str | None, doubts: Doubts
+    blocks: Iterable[tuple[Sequence[int], Sequence[str]]],
+    heading: str,
+    titles: Sequence[str],
+    doubts: Doubts,
 ) -> tuple[str, str]:
     """Returns the order and its reason, given all lines and times. It may add a doubt."""
     by_text = _dates_in(blocks)
@@ -52,11 +59,32 @@ def find_order(
         return fitting[0], ""
     if proven := _by_steps(dates, fitting):
         return proven, "as the steps between the rows show"
-    if stated in fitting:
+    example = date_in(dates[0].text)
+    if (stated := order_in(heading, example) or order_in(" ".join(titles), example)) in fitting:
         return stated or "", "as the file says"
-    if fitting and not is_short and all("." in text for text, it in by_text.items() if it.days):
-        return "dmy", "as is usual with dots"
+    days = {each // DAY_US for each in certain_days(titles)}
+    ends = [each for each in (dates[0], dates[-1]) if len({*each.days.values()}) == len(each.days)]
+    if len(titled := [it for it in fitting if any(each.days[it] in days for each in ends)]) == 1:
+        return titled[0], "as a date in the titles shows"
+    if "dmy" in fitting and not _oppose_day_first(dates, fitting):
+        texts = [text for text, it in by_text.items() if it.days]
+        has_dots = not is_short and all("." in it for it in texts)
+        has_names = all(any(map(str.isalpha, it)) for it in texts)
+        if has_names or (has_dots and not _HALF_DAY.search(dates[0].text)):
+            return "dmy", f"as is usual with {'named months' if has_names else 'dots'}"
     return _ask(dates, fitting, doubts, is_short=is_short), ""
+
+
+def _oppose_day_first(dates: Sequence[_Date], fitting: Sequence[str]) -> bool:
+    """Returns whether the dates lie closer in another order, and are not just monthly."""
+    days = {it: [each.days[it] for each in dates] for it in fitting}
+    spans = {it: max(each) - min(each) for it, each in days.items()}
+    is_monthly = _are_firsts(days["dmy"]) and all(len(it.hours) <= 1 for it in dates)
+    return min(spans.values()) < spans["dmy"] and not is_monthly
+
+
+def _are_firsts(days: Iterable[int]) -> bool:
+    return {(WALL_EPOCH + it * DAY_US * MICROSECOND).day for it in days} == {1}
 
 
 def _dates_in(blocks: Iterable[tuple[Sequence[int], Sequence[str]]]) -> dict[str, _Date]:
@@ -96,13 +124,16 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
     steps = {it: [b.days[it] - a.days[it] for a, b in pairwise(dates)] for it in fitting}
     daily = [it for it in fitting if 5 * sum(abs(n) == 1 for n in steps[it]) >= 4 * len(steps[it])]
     monthly = [it for it in fitting if all(abs(n) in _MONTH_DAYS for n in steps[it])]
-    if len(monthly) == 1 and len(dates) > _MONTHS:
+    if len(monthly) == 1 and len(dates) > YEAR_MONTHS:
         return monthly[0]
     if len(daily) != 1:
         return None
-    # Twelve dates may be a typical day of each month.
+    # Whole days may be a typical day of each month, or the first of some.
     if _runs_through_midnight(dates, steps[daily[0]]):
-        return None if monthly and len(dates) == _MONTHS else daily[0]
+        are_firsts = any(_are_firsts(each.days[it] for each in dates) for it in monthly)
+        are_whole = all(each.hours == dates[0].hours for each in dates)
+        is_open = len(dates) == YEAR_MONTHS or (are_firsts and are_whole)
+        return None if monthly and is_open else daily[0]
     # Days in a row may be months or years in another order, unless they pass a month's end.
     months = {(WALL_EPOCH + it.days[daily[0]] * DAY_US * MICROSECOND).month for it in dates}
     is_continuous = max(map(abs, steps[daily[0]])) < _MONTH_DAYS.start
@@ -125,12 +156,11 @@ def _ask(dates: Sequence[_Date], fitting: list[str], doubts: Doubts, *, is_short
     if not fitting:
         problem = "is among dates with the day first and others with the month first"
     orders = fitting or ["dmy", "mdy"]
-    is_american = example.text.lower().endswith(("am", "pm"))
+    is_american = bool(_HALF_DAY.search(example.text))
 
     def unlikelihood(order: str) -> tuple[int, bool, int, bool]:
         days = [each.days[order] for each in dates if order in each.days] or [0]
-        firsts = {(WALL_EPOCH + it * DAY_US * MICROSECOND).day for it in days} == {1}
-        is_monthly = firsts and len(days) > 1 and len(example.hours) <= 1
+        is_monthly = _are_firsts(days) and len(days) > 1 and len(example.hours) <= 1
         return -len(days), not is_monthly, max(days) - min(days), is_american and order != "mdy"
 
     def label(order: str) -> str:

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from datetime import timezone
 from decimal import Decimal
 from typing import Final
 
@@ -15,13 +14,18 @@ from twinledger.exchange.tables.table import Block, Table, first_block, quoted
 from twinledger.exchange.tables.time_headers import DATE_WORDS, ELAPSED_WORDS, words
 from twinledger.exchange.tables.times.time_columns import is_clock, take_times
 from twinledger.exchange.tables.times.time_numbers import nearly_all, time_unit_in
-from twinledger.exchange.tables.times.time_parts import NO_DATE, RANGE_END, heading_of, time_option
+from twinledger.exchange.tables.times.time_parts import (
+    NO_DATE,
+    clock_of,
+    heading_of,
+    time_option,
+)
+from twinledger.exchange.tables.times.titles import start_answers
 from twinledger.exchange.tables.times.zones import Zone
 from twinledger.inputs.dates import (
     CALENDAR_US,
     check_pattern,
     looks_like_time,
-    parse_clock,
     patterned_time,
 )
 from twinledger.inputs.times import MICROSECOND, UNITS_NS, WALL_EPOCH, Time, iso_time
@@ -70,11 +74,11 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
         topic="--time-format",
         line=first.lines[0],
         answers=[
-            FileAnswer(
-                what + (f" (read as {it})" if it else ""),
-                {"start": "TIME", "time_format": it},
-                "TIME",
+            each._replace(
+                label=each.label + (f" (read as {it})" if it else ""),
+                options={**each.options, "time_format": it},
             )
+            for each in start_answers(table.titles, what, needs_clock=":" not in cells[0])
             for it in formats
         ],
     )
@@ -155,18 +159,14 @@ def _column_reader(
         note = f"{label} counts {unit} from {mapping.start}"
         return note, lambda: lambda _, cell: _after(origin, _number(cell) * _UNITS_NS[unit])
     is_seconds = bool(re.search(r"(?i)(?<![h:m])m+:s", header))
-    clock = _clock(cells[0]) if cells else None
+    clock = clock_of(cells[0]) if cells else None
     at_us = start.clock_us % DAY_US
     is_elapsed = is_seconds or ELAPSED_WORDS.search(words(header))
-    if clock and not is_elapsed and (at_us in (0, clock.clock_us) or clock.clock_us >= HOUR_US):
+    if clock and not is_elapsed and clock.clock_us >= min(at_us, HOUR_US):
         day = (WALL_EPOCH + start.clock_us * MICROSECOND).date()
         return f"{label} has times of day, from {day} on", lambda: _wall_clock(start, "")
     note = f"{label} counts from {mapping.start}"
     return note, lambda: lambda _, cell: _after(origin, _duration_ns(cell, is_seconds))
-
-
-def _clock(cell: str) -> Time | None:
-    return parse_clock(RANGE_END.sub(r"\1", NO_DATE.sub("", cell[:100])))
 
 
 def _wall_clock(start: Time, pattern: str) -> _Reader:
@@ -178,7 +178,7 @@ def _wall_clock(start: Time, pattern: str) -> _Reader:
     def after_turns(cell: str) -> Time:
         if has_dates:
             return patterned_time(f"{year + turns} {cell}", f"%Y {pattern}")
-        clock = patterned_time(f"1970 {cell}", f"%Y {pattern}") if pattern else _clock(cell)
+        clock = patterned_time(f"1970 {cell}", f"%Y {pattern}") if pattern else clock_of(cell)
         clock = clock or Time(int(_duration_ns(cell, is_seconds=False)) // 1000)
         return Time((day + turns) * DAY_US + clock.clock_us, clock.offset_us)
 
@@ -226,8 +226,6 @@ def _after(origin: Time, span_ns: Decimal) -> Time:
 
 def _text(read: _Reader, line: int, cell: str) -> str:
     try:
-        clock_us, offset_us = read(line, cell)
-        zone = None if offset_us is None else timezone(offset_us * MICROSECOND)
-        return (WALL_EPOCH + clock_us * MICROSECOND).replace(tzinfo=zone).isoformat()
+        return read(line, cell).isoformat()
     except (ValueError, ArithmeticError):
         return cell and f"{cell} ?"

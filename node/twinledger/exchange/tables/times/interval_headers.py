@@ -7,10 +7,10 @@ from enum import Enum
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
-from twinledger.exchange.tables.time_headers import part_named, words
+from twinledger.exchange.tables.time_headers import HOUR_NAMES, part_named, words
 from twinledger.exchange.tables.times.time_numbers import DAY_MINUTES, INTERVAL_MINUTES
 from twinledger.exchange.tables.times.time_parts import NO_DATE
-from twinledger.inputs.dates import MONTHS, looks_like_time, parse_clock
+from twinledger.inputs.dates import MONTHS, YEAR_MONTHS, looks_like_time, parse_clock
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.patterns import lazy_pattern
 
@@ -22,13 +22,12 @@ _LOOSE_CLOCKS: Final = lazy_pattern(
 )
 _NUMBERED: Final = lazy_pattern(r"(\D*)(\d{1,3})(\D*|\W.*)")
 _INTERVAL_WORD: Final = lazy_pattern(
-    r"(?i)(?<![^\W_])(hh?|he|hr|hour( ending)?|half.?hour|qh|sp|tp|int|interval+|period[eo]?|slot"
-    r"|stunde|heure|h?ora|uur)(?![^\W_])"
+    rf"(?i)(?<![^\W_])(hour ending|{HOUR_NAMES}|h|half.?hour|qh|sp|tp|int|interval+|period[eo]?"
+    r"|slot)(?![^\W_])"
 )
 _VAGUE_WORD: Final = lazy_pattern(r"(?i)|[km]?(wh?|varh?|vah?)|[pqvd]|val(ue)?|wert|read(ing)?")
 _HALF_HOURS: Final = 48
 _MONTH_DAYS: Final = 31
-_MONTHS: Final = 12
 
 
 class Span(Enum):
@@ -65,7 +64,7 @@ class Run(NamedTuple):
     @property
     def is_plausible(self) -> bool:
         """Whether it is worth a question. Sensor1 to Sensor24 are not."""
-        return self.is_sure or bool(_VAGUE_WORD.fullmatch(self.name))
+        return self.is_sure or bool(_VAGUE_WORD.fullmatch(self.name.strip("()[]")))
 
 
 def runs_in(headers: Mapping[int, str]) -> list[Run]:
@@ -74,7 +73,7 @@ def runs_in(headers: Mapping[int, str]) -> list[Run]:
     months = {
         i: MONTHS[word] for i, it in headers.items() if (word := it.lower().rstrip(".")) in MONTHS
     }
-    if len(set(months.values())) == len(months) >= _MONTHS // 4:
+    if len(set(months.values())) == len(months) >= YEAR_MONTHS // 4:
         return [Run("", Span.MONTHS, list(months), list(months.values()))]
     headers = {i: it for i, it in headers.items() if any(map(str.isdigit, it))}
     if len(headers) <= 1:
@@ -159,13 +158,13 @@ def _numbered_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
     if first > 1 or sorted(numbers) != list(range(first, first + count)):
         return None
     columns = [index for _, index in sorted(zip(numbers, labels, strict=True))]
-    if first and count in (_MONTHS, _MONTH_DAYS):
-        span, part = (Span.MONTHS, "month") if count == _MONTHS else (Span.DAYS, "day")
+    if first and count in (YEAR_MONTHS, _MONTH_DAYS):
+        span, part = (Span.MONTHS, "month") if count == YEAR_MONTHS else (Span.DAYS, "day")
         is_named = part_named(name) == part or words(name) in ("", part[0], "value")
         return Run("" if is_named else name, span, columns, sorted(numbers), is_sure=is_named)
     if not (step := INTERVAL_MINUTES.get(count)):
         return None
-    is_meter = count >= _HALF_HOURS and re.fullmatch(r"(?i)|.*(wh|arh)\W?", name)
-    is_sure = bool(is_meter or not (name or first) or _INTERVAL_WORD.search(name))
+    is_meter = count >= _HALF_HOURS and re.fullmatch(r"(?i).*(wh|arh)\W?", name)
+    is_sure = bool(is_meter or (_INTERVAL_WORD.search(name) and not re.match(r"(?i)h\b", name)))
     starts = range(0, (count + 1) * step, step)
     return Run(_quantity(name), Span.INTERVALS, columns, starts[:-1], starts[1:], is_sure=is_sure)

@@ -15,7 +15,8 @@ from typing import Any, Final
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import Refusal
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
-from twinledger.exchange.tables.columns import Columns
+from twinledger.exchange.tables.columns import Columns, column_in
+from twinledger.exchange.tables.headings.shapes import SUMMARY, UNIT_HEADER
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Row, Table, first_block, quoted
 from twinledger.exchange.tables.time_headers import names_time, part_named, words
@@ -38,19 +39,19 @@ from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.patterns import lazy_pattern
 
-_METER: Final = lazy_pattern(
+METER: Final = lazy_pattern(
     r"(mpan|mprn?|msn|nmi|icp|ean|cups|pod|prm|esiid|meter(ing)?|zahl(er|punkt)|(mess|markt)lokation"
     r"|customer|station|estacion|sensor|device|series|tag|channel|kanal|register|suffix|obis"
-    r"|direction|(consumption )?category|element|parameter|magnitud|pollutant)"
+    r"|account|contract|direction|(consumption )?category|element|parameter|magnitud|pollutant)"
     r"( ?(id|no|nr|number|nummer|code|core|point|serial|ref|reference|name))*"
 )
 """Matches the words of a header whose cells name a meter or one of its channels."""
-_SUMMARY: Final = lazy_pattern(
-    r"\b(total\w*|sum\w*|gesamt\w*|max\w*|min\w*|mean|avg|average|annual|count|week\w*|wochentag|dow"
-    r"|day|holiday|season|comments?|notes?)\b"
+_SUPPLY_POINTS: Final = frozenset({"mpan", "mprn", "nmi", "icp", "cups", "esiid"})
+"""Beside one of these, a row is of one meter, so that numbered columns are no sensors."""
+_ABOUT_DAY: Final = lazy_pattern(
+    r"\b(annual|week\w*|wochentag|dow|day|holiday|season|comments?|notes?)\b"
 )
 _STATUS: Final = lazy_pattern(r"status|flag|qualit|valid|estimat")
-_UNIT: Final = lazy_pattern(r"units?( of measure(ment)?)?|uom|einheit|unite|unidad")
 _QUALITY: Final = "quality"
 _ROWS_EXAMINED: Final = 100_000
 _ANSWERS_MAX: Final = 8
@@ -65,6 +66,30 @@ class LongTable(Table):
     """
 
     misfit: Callable[[Row], Refusal]
+
+    @classmethod
+    def of(
+        cls,
+        table: Table,
+        header: Sequence[str],
+        unfold: Callable[[Block], Block],
+        times: Sequence[int],
+        notes: Sequence[str],
+    ) -> "LongTable":
+        """Returns a table with unfolded blocks, whose first column comes from those of `times`."""
+        return cls(
+            table.name,
+            header,
+            lambda: map(unfold, table.blocks()),
+            remarks=table.remarks,
+            heading_remarks=table.heading_remarks,
+            notes=[*table.notes, *notes],
+            units=[[" ".join(heading_of(table, it) for it in times)]],
+            titles=table.titles,
+            separator=table.separator,
+            is_encoding_assumed=table.is_encoding_assumed,
+            misfit=lambda row: next(table.misfits(Block([], [], [row]))),
+        )
 
     def misfits(self, block: Block) -> Iterator[Refusal]:
         """Yields a refusal for each line of a block that could not be unfolded."""
@@ -83,7 +108,7 @@ def unfolded(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table
     if mapping.intervals == "none" or isinstance(table, LongTable):
         return table, mapping
     runs = [] if mapping.column or mapping.value_column else _runs(table)
-    likely = [each for each in runs if mapping.intervals or each.is_plausible]
+    likely = [each for each in runs if mapping.intervals or _may_unfold(table, mapping, each)]
     if likely:
         model = max(likely, key=lambda it: (it.is_sure, len(it.columns)))
         rows = _Rows(table, mapping, doubts, model)
@@ -104,6 +129,15 @@ def unfolded(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table
         detail = f"{table.name} has no dates with intervals in its columns, which --intervals needs"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return table, mapping
+
+
+def _may_unfold(table: Table, mapping: TableMapping, run: Run) -> bool:
+    """Numbered columns are series in a DataFrame, and if an option treats one of them as such."""
+    if table.has_typed_columns and (not run.is_sure or table.header[run.columns[0]].isdigit()):
+        return False
+    options = (*mapping.ignore, *mapping.text, *mapping.number, *mapping.unit, *mapping.rename)
+    named = (table.find(column_in(table, it)[0]) for it in options)
+    return run.is_sure or (run.is_plausible and set(run.columns).isdisjoint(named))
 
 
 def _runs(table: Table) -> list[Run]:
@@ -169,7 +203,7 @@ class _Rows:
         twin = columns.take_optional(mapping.twin_column, "--twin-column")
         twin = columns.take_usual("twin", "twin id") if twin is None else twin
         values = self._take_values(runs)
-        units = [it for it in columns.free if _UNIT.fullmatch(words(table.header[it]))][:1]
+        units = [it for it in columns.free if UNIT_HEADER.fullmatch(table.header[it])][:1]
         keys = self._take_keys(twin, units)
         has_qualities = any(qualities for _, qualities in values)
         time = table.reference(self._times[0]) if self._times else "time"
@@ -204,18 +238,9 @@ class _Rows:
             return block._replace(lines=lines, columns=long)
 
         unused = [it for it in columns.free if it not in units and columns.cells(it)]
-        long_table = LongTable(
-            table.name,
-            header,
-            lambda: map(block_of, map(self._padded, table.blocks())),
-            remarks=table.remarks,
-            heading_remarks=table.heading_remarks,
-            notes=[*table.notes, *self._notes(keys, unused)],
-            units=[[" ".join(heading_of(table, it) for it in self._times)]],
-            titles=table.titles,
-            separator=table.separator,
-            is_encoding_assumed=table.is_encoding_assumed,
-            misfit=lambda row: next(table.misfits(Block([], [], [row]))),
+        notes = list(self._notes(keys, unused))
+        long_table = LongTable.of(
+            table, header, lambda it: block_of(self._padded(it)), self._times, notes
         )
         return long_table, replace(
             mapping,
@@ -235,7 +260,8 @@ class _Rows:
         return f"the columns {self._table.label(first)} to {self._table.label(last)}"
 
     def _ask_if_unsure(self) -> None:
-        if not self._model.is_sure and not self._mapping.intervals:
+        is_meter = any(_SUPPLY_POINTS.intersection(words(it).split()) for it in self._table.header)
+        if not (self._model.is_sure or is_meter or self._mapping.intervals):
             span = self._model.span.value
             self._doubts.add(
                 f"{self._range()} may be the {span}: add --intervals start (or end) to read them"
@@ -299,11 +325,12 @@ class _Rows:
         keys = [columns.take(each, "--group-by") for each in self._mapping.group_by]
         keys += [] if given is None else [given]
         headers = {it: words(table.header[it]) for it in columns.free if columns.cells(it)}
-        keys = keys or [it for it in headers if _METER.fullmatch(headers[it])]
+        keys = keys or [it for it in headers if METER.fullmatch(headers[it])]
         others = [
             index
             for index, header in headers.items()
-            if not (index in keys or _SUMMARY.search(header) or _STATUS.search(header))
+            if not (index in keys or _ABOUT_DAY.search(header) or _STATUS.search(header))
+            and not any(map(SUMMARY.match, header.split()))
             and not (names_time(header) or part_named(header) not in ("", "zone"))
             and not any(
                 looks_like_time(it) or re.fullmatch(r"-?\d*[.,]\d+", it)

@@ -12,27 +12,35 @@ from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, argument, quoted
-from twinledger.exchange.tables.time_headers import order_in
+from twinledger.exchange.tables.time_headers import END_WORDS, words
 from twinledger.exchange.tables.times.date_order import FIRST, find_order
 from twinledger.exchange.tables.times.elapsed import ask_for_start
 from twinledger.exchange.tables.times.local_clocks import LocalClocks
 from twinledger.exchange.tables.times.midnights import Midnights
 from twinledger.exchange.tables.times.stated_zones import NAME_AFTER_TIME
 from twinledger.exchange.tables.times.time_numbers import likely_formats
-from twinledger.exchange.tables.times.time_parts import NEXT_DAY, ODD_DAY, TimeParts, heading_of
+from twinledger.exchange.tables.times.time_parts import (
+    NEXT_DAY,
+    ODD_DAY,
+    TimeParts,
+    clock_of,
+    heading_of,
+)
 from twinledger.exchange.tables.times.zones import RepeatedHours, offset_name
 from twinledger.inputs.dates import (
     CALENDAR_US,
     ORDERS,
     UnknownOrderError,
     check_pattern,
+    clock_in,
     iso_times,
     parse_date_and_clock,
     patterned_time,
     spreadsheet_time,
 )
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
-from twinledger.inputs.times import UNITS_NS, Time, counted_ns
+from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, UNITS_NS, Time, counted_ns
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 
 NO_TIME: Final = advising(
@@ -41,8 +49,9 @@ NO_TIME: Final = advising(
 SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
 REPEATED_TIME: Final = advising(
     "times in the hour that autumn repeats, where the order of the rows does not tell which of the"
-    " two is meant; add the offset to them, or give --zone an offset if the clock never changes",
-    "zone",
+    " two is meant; add the offset to them, or give --zone an offset if the clock never changes,"
+    " or add --time COL=paired if each comes twice, in the order of time",
+    "zone time",
 )
 BEYOND_DAY: Final = advising("intervals after the end of their day; check --zone", "zone")
 EARLY_TIME: Final = advising(
@@ -54,6 +63,8 @@ _NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCI
 _MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
 """From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
 _CHARACTERS_MAX: Final = 200
+_SETBACK_US: Final = range(9 * HOUR_US, DAY_US)
+_SPRINGS_MAX: Final = 50
 _EARLIEST_US: Final = 10**14
 _NANOSECONDS: Final = re.compile(r":\d\d[.,]\d{6}0*[1-9]")
 
@@ -107,7 +118,8 @@ class TimeReader:
         self._is_one_series = is_one_series
         self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
         self._zone = self._clocks.zone
-        self._passes: dict[int, int] | None = None
+        self._passes: dict[Hashable, int] | None = None
+        self._is_started, self._setback = bool(mapping.start), ""
         self._midnight_ends_day = parts.is_marked("end")
         is_open = parts.clock_columns and not (parts.is_marked("start") or parts.is_marked("end"))
         self._midnights = Midnights(parts, doubts) if is_open else None
@@ -126,14 +138,14 @@ class TimeReader:
             remarks.append("00:00 ends its day")
         if self.has_local_times and not self.is_utc_assumed:
             remarks += self._clocks.remarks()
-        elif self._clocks.is_given and self._has_exact_times:
+        elif self._clocks.is_given and self._has_exact_times and not self._is_started:
             remarks.append("times have their own offset, so --zone is not used for them")
         return remarks
 
     def notes(self) -> list[str]:
         """Returns what else the user should know, as sentences."""
         cut = ["times are cut to whole microseconds"] if self.has_nanoseconds else []
-        return cut + self._clocks.warnings
+        return [*cut, *self._clocks.warnings, *filter(None, [self._setback])]
 
     def is_padding(self, block: Block, index: int, cause: str) -> bool:
         """Returns whether a row without a time is empty, or only fills up its day."""
@@ -148,7 +160,25 @@ class TimeReader:
         times = self._times_of(block)
         if self._midnights:
             self._midnights.check(block, self._keys_of(block), times.times_us)
+        if not self._setback and times.times_us != sorted(times.times_us):
+            self._check_setback(block, times.times_us)
         return times
+
+    def _check_setback(self, block: Block, times_us: Sequence[int]) -> None:
+        """Warns if a series' rising times go back as they do without PM, or with a stale date."""
+        if not any(map(_SETBACK_US.__contains__, set(map(sub, times_us, times_us[1:])))):
+            return
+        previous: dict[Hashable, tuple[int, int]] = {}
+        for line, key, time_us in zip(block.lines, self._keys_of(block), times_us, strict=True):
+            before_us, last_us = previous.get(key, (0, 0))
+            if 0 < before_us < last_us and last_us - time_us in _SETBACK_US:
+                sentence = (
+                    f"the time goes back by {round((last_us - time_us) / HOUR_US)} hours at line"
+                    f" {line}, and is taken as written; check that no PM or new date is missing"
+                )
+                self._setback = advising(sentence, "time", weight=Weight.WARN)
+                return
+            previous[key] = last_us, time_us
 
     def _times_of(self, block: Block) -> Times:
         texts = self._parts.texts(block)
@@ -162,14 +192,14 @@ class TimeReader:
         if not changing and not causes:
             return Times(list(map(exact.__getitem__, texts)), {})
         times = Times(list(map(exact.get, texts, repeat(0))), {})
-        for index, text in enumerate(texts):
+        for index, (text, key) in enumerate(zip(texts, self._keys_of(block), strict=True)):
             if text in causes:
                 times.faults[index] = causes[text], text
             elif text in changing:
                 offsets = self._zone.offsets(changing[text])
                 if offsets[0] < offsets[1]:
                     times.faults[index] = SKIPPED_TIME, text
-                elif (which := self._pass_of(block.lines[index])) is None:
+                elif (which := self._pass_of(block.lines[index], key)) is None:
                     times.faults[index] = REPEATED_TIME, text
                 else:
                     times.times_us[index] = changing[text] - offsets[which]
@@ -185,11 +215,27 @@ class TimeReader:
             if cause is SKIPPED_TIME
             and any(numeral_of(written(block.columns[it][index])) for it in self._values)
         }
-        if not skipped:
-            return
-        first_us = min(skipped)
+        firsts_us = {it // DAY_US: it for it in sorted(skipped, reverse=True)}.values()
+        for first_us in sorted(firsts_us)[:_SPRINGS_MAX]:
+            self._check_skipped_hour(block, clocks_us, times, skipped, first_us)
+
+    def _check_skipped_hour(
+        self,
+        block: Block,
+        clocks_us: Sequence[int | None],
+        times: Times,
+        skipped: dict[int, int],
+        first_us: int,
+    ) -> None:
         near = {it for it in clocks_us if it and abs(it - first_us) <= HOUR_US}
-        if len(near & skipped.keys()) > 1 or min(near) < first_us < max(near):
+        before_us, after_us = self._zone.offsets(first_us - 1)
+        is_alone = len(near & skipped.keys()) == 1
+        if is_alone and before_us == after_us and any(0 < first_us - it < HOUR_US for it in near):
+            # The last interval of winter ends at the very moment of the change.
+            for index in [it for it in times.faults if clocks_us[it] == first_us]:
+                times.times_us[index] = first_us - before_us
+                del times.faults[index]
+        elif not is_alone or min(near) < first_us < max(near):
             offsets = list(map(offset_name, self._zone.offsets(first_us)))
             local = self._parts.option(self._columns[0], "local")
             self._doubts.add(
@@ -258,7 +304,7 @@ class TimeReader:
             number = int(text) if text.isdigit() else Decimal(text.replace(",", "."))
             time_us, rest_ns = divmod(counted_ns(number, form), 1000)
             self.has_nanoseconds |= bool(rest_ns)
-            if time_us < _EARLIEST_US and form != "us":
+            if time_us < _EARLIEST_US and (form != "us" or time_us in SECONDS_OR_MILLISECONDS):
                 raise ValueError(EARLY_TIME)
             return Time(time_us, 0)
         if self._is_one_series and _MICROSECONDS.fullmatch(text):
@@ -279,9 +325,10 @@ class TimeReader:
         except UnknownOrderError:
             table = self._table
             headings = " ".join(heading_of(table, each) for each in self._columns)
-            stated = order_in(headings) or order_in(" ".join(table.titles))
             blocks = ((each.lines, self._parts.texts(each)) for each in table.blocks())
-            self._order, self._order_reason = find_order(blocks, stated, self._doubts)
+            self._order, self._order_reason = find_order(
+                blocks, headings, table.titles, self._doubts
+            )
             return parse_date_and_clock(text, self._order)
 
     def _time_on_odd_day(self, day: str, clock: str, minute: int, hours: int) -> Time:
@@ -327,9 +374,9 @@ class TimeReader:
             exact[text] = clock_us - offset_us
         return changing
 
-    def _pass_of(self, line: int) -> int | None:
+    def _pass_of(self, line: int, key: Hashable) -> int | None:
         if self._passes is None:
-            hours = RepeatedHours(self._table.name)
+            hours, firsts = RepeatedHours(self._table.name), list[Hashable]()
             for block in self._table.blocks():
                 texts = self._parts.texts(block)
                 _, local, _ = self._parsed(texts, block.lines)
@@ -338,8 +385,26 @@ class TimeReader:
                 repeated = {it for it in changing if sub(*self._zone.offsets(it)) > 0}
                 clocks_us = [local[each] for each in texts if each in local]
                 hours.add(self._keys_of(rows), rows.lines, clocks_us, repeated)
+                firsts += self._ending_earlier(rows, clocks_us, repeated) if repeated else ()
             self._passes = hours.passes()
-        return self._passes.get(line)
+            if self._parts.is_marked("paired") or {*map(hours.paired.get, firsts)} == {0}:
+                self._passes = hours.paired | self._passes
+                self._parts.remarks.append(
+                    "the pairs of the repeated hour are in the order of time"
+                )
+        return self._passes.get((line, key))
+
+    def _ending_earlier(
+        self, rows: Block, clocks_us: Sequence[int], repeated: set[int]
+    ) -> Iterable[Hashable]:
+        """Yields the rows of an interval such as 02:45 to 02:00, which starts in summer time."""
+        ends = [i for i, it in enumerate(self._table.header) if END_WORDS.search(words(it))]
+        for index, (key, clock_us) in enumerate(zip(self._keys_of(rows), clocks_us, strict=True)):
+            for column in ends if clock_us in repeated else ():
+                cell = written(rows.columns[column][index])
+                end = clock_of(cell) or clock_of(clock_in(cell))
+                if end and 0 < clock_us % DAY_US - end.clock_us < HOUR_US:
+                    yield rows.lines[index], key
 
 
 class _BareNumberError(Exception):

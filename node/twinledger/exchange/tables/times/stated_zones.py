@@ -21,6 +21,9 @@ ABBREVIATIONS: Final = {
     )
 }
 """The offsets that each may mean, the likeliest first."""
+_SIGNS: Final = str.maketrans(
+    "\u2212\u2010\u2011\u2012\u2013\u2014\uff0d\uff0b\u00b1\u00a0\u202f", "-------++  "
+)
 _ABBREVIATION: Final = "|".join(ABBREVIATIONS)
 _REGION: Final = r"(?:Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific|Etc|US)/[\w/+-]+"
 _OFFSET: Final = r"[+-]\d\d?(?::?\d\d)?(?![\d.,]\d|\d)"
@@ -64,10 +67,10 @@ class Statement(NamedTuple):
 def stated_zone(headers: Sequence[str], titles: Sequence[str] = ()) -> Statement | None:
     """Returns the zone in the headers of the times, or else the only one in the titles."""
     for header in headers:
-        if statement := _statement(_STATEMENT.search(header[:200]), "the header"):
+        if statement := _statement(_STATEMENT.search(header[:200].translate(_SIGNS)), "the header"):
             return statement
     statements = set()
-    for match in filter(None, (_IN_TITLE.search(each[:1000]) for each in titles)):
+    for match in filter(None, (_IN_TITLE.search(each[:1000].translate(_SIGNS)) for each in titles)):
         text = re.sub(r"^(?=[+-]\d)", "UTC", match[1]).lstrip("(")
         if statement := _statement(zone := _STATEMENT.match(text), "a title"):
             # "(UTC-05:00) Eastern Time" and a site's offset may leave out summer time.

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -14,6 +14,7 @@ from twinledger.exchange.tables.time_headers import (
     DATE_WORDS,
     ELAPSED_WORDS,
     END_WORDS,
+    HOUR_NAMES,
     START_WORDS,
     TIME_HEADER,
     names_time,
@@ -25,15 +26,21 @@ from twinledger.exchange.tables.times.time_numbers import (
     YEAR,
     date_format,
     nearly_all,
+    number_in,
+    time_unit_in,
 )
 from twinledger.exchange.tables.times.time_parts import (
     MIDNIGHT,
     NO_DATE,
+    OFFSET_HOURS,
     RANGE_END,
+    WITHIN_HOUR,
     heading_of,
     parts_named,
     rare_clock,
 )
+from twinledger.exchange.tables.times.titles import start_answers
+from twinledger.exchange.tables.times.zones import Zone
 from twinledger.inputs.dates import (
     CLOCK,
     MONTHS,
@@ -42,9 +49,11 @@ from twinledger.inputs.dates import (
     looks_like_time,
     parse_clock,
     parse_date_and_clock,
+    spreadsheet_time,
 )
 from twinledger.inputs.numerals import numeral_of
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.inputs.unit_names import read_unit
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.ledger.patterns import lazy_pattern
 
 _RANGES: Final = {
@@ -58,7 +67,9 @@ _RANGES: Final = {
     "millisecond": range(1000),
 }
 _SHORT_NUMBER: Final = lazy_pattern(r"-?\d{1,4}([.,]\d+)?")
-_HOUR_WORDS: Final = lazy_pattern(r"^(hours?( ending)?|he|stunden?|uur|timme|godzina)$")
+_HOUR_WORDS: Final = lazy_pattern(rf"^({HOUR_NAMES})[sn]?( ending)?$")
+_OFFSET_WORDS: Final = lazy_pattern(r"utc|gmt|tz|time|zeit")
+_LOCAL_WORDS: Final = lazy_pattern(r"\b(lo[ck]al|ortszeit)")
 _ANSWERS_MAX: Final = 8
 
 
@@ -78,10 +89,7 @@ def take_times(
             " a date and a time of day; if they belong to different values, also choose those with"
             f" --column COL{advice}",
             "time column id",
-            answers=[
-                FileAnswer(f"it is in {table.labels(it)}", {"time": list(map(table.reference, it))})
-                for it in choices[:_ANSWERS_MAX]
-            ],
+            answers=[_answer(table, columns, it, choices) for it in choices[:_ANSWERS_MAX]],
         )
         return []
     (times,) = choices
@@ -94,6 +102,27 @@ def take_times(
     for each in (*times, *spare):
         columns.free.pop(each, None)
     return times
+
+
+def _answer(
+    table: Table, columns: Columns, times: list[int], choices: list[list[int]]
+) -> FileAnswer:
+    """Of tables side by side that have the same header for their times, it takes only one."""
+    label, options = f"it is in {table.labels(times)}", {"time": list(map(table.reference, times))}
+    lasts = sorted({it[-1] for it in choices})
+    is_alike = {table.header[it] for it in lasts} == {table.header[lasts[0]] or None}
+    if (
+        lasts[1:]
+        and is_alike
+        and all(it + 1 in columns.free and it + 1 not in lasts for it in lasts)
+    ):
+        end = min(
+            (it for each in choices for it in each if it > times[-1]), default=len(table.header)
+        )
+        if values := [it for it in columns.free if times[-1] < it < end]:
+            label = f"only {table.labels(values)}, at the times in column {times[-1] + 1}"
+            options["column"] = list(map(table.reference, values))
+    return FileAnswer(label, options)
 
 
 def is_clock(text: str) -> bool:
@@ -117,6 +146,7 @@ class TimeFinder:
         self._table, self._columns, self._mapping = table, columns, mapping
         self._free = free = list(columns.free)
         self._parts = parts_named(table, free)
+        self._parts |= {it: "" for it in free if self._parts[it] and self._holds_values(it)}
         self._named = [it for it in free if TIME_HEADER.fullmatch(folded(table.header[it]))]
         self._timely = [it for it in free if it in self._named or names_time(table.header[it])]
         dates = columns.mostly(looks_like_time, free)
@@ -135,7 +165,9 @@ class TimeFinder:
         """Returns each set of columns that may be the time. There is one if the file decides."""
         choices = self._dated() or self._from_calendar() or self._undated()
         if len(choices) == 1:
-            choices[0] += self._additions(choices[0])
+            times = choices[0] = choices[0] + self._additions(choices[0])
+            self._spare_spreadsheet_days(times)
+            return [*([*times, it] for it in self._other_offsets(times)), times]
         return choices
 
     def dates(self) -> list[int]:
@@ -188,13 +220,13 @@ class TimeFinder:
         numbers = self._columns.mostly(numeral_of, self._free)
         answers = []
         if self._mapping.start:
-            sentence += ", or --step LENGTH if the rows are evenly spaced"
+            sentence = "the time between the rows is unknown: add --step LENGTH, or --time COL"
             answers = [
                 FileAnswer("the time between the rows, such as 5s", {"step": "LENGTH"}, "LENGTH")
             ]
         elif advice and numbers and numbers == list(filter(self._columns.cells, self._free)):
             sentence += ", or --start TIME and --step LENGTH if the rows are evenly spaced"
-            answers = [FileAnswer("the time of the first row", {"start": "TIME"}, "TIME")]
+            answers = start_answers(self._table.titles, "the time of the first row")
         options = "time time_format id" + " start step" * bool(answers)
         doubts.add(sentence + advice, options, answers=answers or self._as_register(advice))
 
@@ -211,6 +243,45 @@ class TimeFinder:
 
     def _says(self, pattern: re.Pattern[str], index: int) -> bool:
         return bool(pattern.search(words(self._table.header[index])))
+
+    def _holds_values(self, index: int) -> bool:
+        """Returns whether an option or a unit shows that a column such as "He" is no time."""
+        unit = self._table.unit(index) if self._parts[index] in ("hour", "millisecond") else ""
+        return index in self._columns.typed() or bool(read_unit(unit) and not time_unit_in(unit))
+
+    def _first_times(self, index: int) -> list[int]:
+        """Returns each reading of a column's first date."""
+        times = []
+        for cell, order in product(self._columns.cells(index)[:1], ORDERS):
+            with suppress(ValueError):
+                times.append(parse_date_and_clock(NAME_AFTER_TIME.sub("", cell), order).clock_us)
+        return times
+
+    def _spare_spreadsheet_days(self, times: list[int]) -> None:
+        for index in {*self._timely} - {*times} - self._columns.typed():
+            cells = self._columns.cells(index)[:1]
+            if date_format("date", cells) == "excel":
+                time_us = spreadsheet_time(number_in(cells[0])).clock_us
+                if any(abs(it - time_us) <= SECOND_US for it in self._first_times(times[0])):
+                    self.spare.add(index)
+                    self.reason = self.reason or "which another column repeats as a number"
+
+    def _other_offsets(self, times: list[int]) -> list[int]:
+        """Returns a column of hours from UTC that --zone lacks. It may be only the site's."""
+        zones = [it for it in self._free if self._parts[it] == "zone" and it not in times]
+        zones = [it for it in zones if self._says(_OFFSET_WORDS, it)]
+        zones = self._columns.mostly(OFFSET_HOURS.fullmatch, zones)[:1]
+        if (
+            not zones
+            or times[0] not in self._dates
+            or self.is_day(times)
+            or self._is_exact(times[-1])
+        ):
+            return []
+        cells = filter(OFFSET_HOURS.fullmatch, self._columns.cells(zones[0]))
+        zone, firsts = self._mapping.zone, self._first_times(times[0])
+        known = Zone(zone).seasons(firsts[0]) if zone and firsts else []
+        return [] if all(int(float(it) * HOUR_US) in known for it in cells) else zones
 
     def _dated(self) -> list[list[int]]:
         """Returns the choices among the columns that hold whole dates."""
@@ -260,6 +331,13 @@ class TimeFinder:
         if is_same and 0 < len(exact) < len(left):
             left = exact
             reasons.append("which states its zone")
+        others = [it for it in left if not self._says(_LOCAL_WORDS, it)]
+        if is_same and 0 < len(others) < len(left):
+            if exact:  # some programs write a Z after the local time too
+                left = others
+                reasons.append("which is not the local one")
+            else:  # --zone may be meant for either
+                is_same = len({self._columns.cells(it)[0] for it in left}) == 1
         # Times with values between them may belong to different tables.
         if is_same and len(left) > 1 and all(b - a == 1 for a, b in pairwise(left)):
             left = left[:1]
@@ -371,7 +449,31 @@ class TimeFinder:
             clocks = self._preferred(clocks)
         if not clocks and self._counts_through_day(date):
             return [[*date, date[-1] + 1], date]
+        if len(clocks) == len(date) == 1 and self._may_be_values(date, clocks[0]):
+            is_short = len(words(self._table.header[clocks[0]])) <= len("hr")
+            return [date] if is_short and not self._repeats(date) else [[*date, *clocks], date]
         return [[*date, it] for it in clocks] or [date]
+
+    def _may_be_values(self, date: list[int], index: int) -> bool:
+        """Returns whether a column of hours could as well say how long something ran."""
+        if (
+            self._parts[index] != "hour"
+            or index in self.clocks
+            or index + 1 in self._part("minute")
+        ):
+            return False
+        if not self._repeats(date):
+            return True
+        cells = self._columns.cells(index)
+        hours = sorted({number_in(it) for it in cells if PLAIN_NUMBER.fullmatch(it)})
+        is_even = len({b - a for a, b in pairwise(hours)}) <= 1
+        return not is_even and words(self._table.header[index]) in ("he", "hr")
+
+    def _within_hour(self) -> list[int]:
+        """Returns the column that may number the intervals of each hour."""
+        cells = {it: {*self._columns.cells(it)} for it in self._free if self._parts[it] == "period"}
+        lengths = ({"5"}, {"10"})
+        return [i for i, it in cells.items() if it and it <= WITHIN_HOUR and it not in lengths][:1]
 
     def _clocks_for(self, date: list[int]) -> list[int]:
         clocks = [it for it in self.clocks if it not in date]
@@ -397,6 +499,7 @@ class TimeFinder:
             and periods
             and self._parts[periods[0]] == "period"
             and self._repeats(date + hours)
+            and not self._within_hour()
         ):
             hours = []
         return clocks or hours[:1] or named or periods
@@ -433,6 +536,8 @@ class TimeFinder:
         if len(times) > 1:
             if last not in self.clocks and self._fits(last, "hour"):
                 more += self._part("minute")
+                if not more and self._parts[last] == "hour" and self._repeats(times):
+                    more += self._within_hour()
             if last not in self.clocks and (more or self._repeats(times)):
                 more += self._part("second")
             if self._repeats(times + more):
@@ -440,6 +545,10 @@ class TimeFinder:
                 more += [it for it in fine if len(set(self._columns.cells(it))) > 1]
             half = [it for it in self._free if it == max(times + more) + 1]
             more += self._columns.mostly(re.compile(r"(?i)[ap]\.?m\.?").fullmatch, half)
+        elif last + 1 in self._part("millisecond") and last in self._dates:
+            has_values = last + 1 != self._free[-1]
+            if has_values and self._rises(times, last + 1):
+                return [last + 1]
         if self._columns.cells(last) and not self._is_exact(last) and (times[1:] or self._dates):
             zones = {it for it in self._free if self._parts[it] == "zone"} - self._columns.typed()
             more += self._columns.mostly(self._is_zone, sorted(zones))[:1]

@@ -7,7 +7,7 @@ from decimal import Decimal
 from typing import Final
 
 from twinledger.exchange.tables.time_headers import DATE_WORDS, names_time, part_named, words
-from twinledger.inputs.dates import patterned_time, spreadsheet_time
+from twinledger.inputs.dates import YEAR_MONTHS, patterned_time, spreadsheet_time
 from twinledger.inputs.times import MICROSECOND, UNITS_NS, WALL_EPOCH, counted_ns
 from twinledger.ledger.patterns import lazy_pattern
 
@@ -37,7 +37,6 @@ _UNITS: Final = lazy_pattern(
 _EXPONENT: Final = lazy_pattern(r"1\.[0-9]{7,20}[eE]\+?[01]?[0-9]")
 """With fewer digits, a spreadsheet has rounded the time away."""
 _HOURS_MIN: Final = 4
-_MONTHS: Final = 12
 _EPOCH_SECONDS: Final = range(10**9, 2**31)
 _SPREADSHEET_DAYS: Final = range(32_874, 51_136)
 """From 1990 to 2039."""
@@ -83,7 +82,7 @@ def date_format(header: str, cells: Collection[str]) -> str | None:
         days, hours = {it[:8] for it in numbers}, {it[8:10] for it in numbers}
         is_clear = not has_rival or (len(days) > 1 and len(hours) >= _HOURS_MIN)
         if length == len("yyyymm"):
-            is_clear = names_time(header) and (not has_rival or len(days) > _MONTHS)
+            is_clear = names_time(header) and (not has_rival or len(days) > YEAR_MONTHS)
             is_clear = is_clear or part_named(header) == "month"
         return _COMPACT[length] if is_clear else None
     # A few counts of seconds may look like such dates by chance, and are asked about.

@@ -11,7 +11,7 @@ from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, argument
-from twinledger.exchange.tables.time_headers import part_named
+from twinledger.exchange.tables.time_headers import END_WORDS, part_named, words
 from twinledger.exchange.tables.times.time_numbers import (
     DAY_MINUTES,
     PLAIN_NUMBER,
@@ -23,15 +23,18 @@ from twinledger.exchange.tables.times.time_numbers import (
     number_in,
     seconds_of,
 )
+from twinledger.exchange.tables.times.zones import offset_name
 from twinledger.inputs.dates import (
     MONTHS,
     ORDERS,
     full_year,
     looks_like_time,
+    parse_clock,
     patterned_time,
     spreadsheet_time,
 )
-from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
+from twinledger.inputs.times import MICROSECOND, WALL_EPOCH, Time
+from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.ledger.patterns import lazy_pattern
 
 CALENDAR_PARTS: Final = ("year", "month", "day", "doy")
@@ -47,6 +50,9 @@ RANGE_END: Final = lazy_pattern(
 )
 NO_DATE: Final = lazy_pattern(r"^(1899-12-3[01]|1900-01-01|1970-01-01)[T ]")
 """What a program adds to a time of day that has no date."""
+OFFSET_HOURS: Final = lazy_pattern(r"[-+]?(0?[0-9]|1[0-4])(\.(0|5|75)0*)?")
+WITHIN_HOUR: Final = frozenset(f"{it:0{width}}" for it in range(1, 13) for width in (1, 2))
+"""The numbers that the intervals of an hour may have."""
 
 _CLOCK_NUMBERS: Final = {
     "hour": "hours",
@@ -69,6 +75,7 @@ _RARE_CLOCKS: Final = [
     )
 ]
 _NUMBER_AFTER_DATE: Final = lazy_pattern(r"(\d+[-/.]\w+[-/.]\d+) +(\d\d?\.\d\d|\d{1,4})")
+_SECONDS: Final = lazy_pattern(r":\d\d:\d\d(?![.,:\d])")
 _PARTS: Final = (*CALENDAR_PARTS, *_CLOCK_NUMBERS)
 _COUNTS: Final = {"s": "seconds", "ms": "milliseconds", "us": "microseconds", "ns": "nanoseconds"}
 _CELLS_EXAMINED: Final = 200
@@ -78,7 +85,7 @@ _DISTINCT_MAX: Final = 100_000
 def time_option(table: Table, option: str) -> tuple[str, str]:
     """Splits a value of --time into its column and its meanings, such as "end" or "hour,end"."""
     column, _, meaning = option.rpartition("=")
-    is_known = {"start", "end", "local", *_PARTS}.issuperset(meaning.split(","))
+    is_known = {"start", "end", "local", "own", "paired", *_PARTS}.issuperset(meaning.split(","))
     return (column, meaning) if column and is_known and table.find(option) is None else (option, "")
 
 
@@ -97,6 +104,11 @@ def parts_named(table: Table, indexes: Sequence[int]) -> dict[int, str]:
         parts[index] = part if part != "mm" else "minute" if has_hour else "month"
         has_hour |= part == "hour"
     return parts
+
+
+def clock_of(cell: str) -> Time | None:
+    """Returns the time of day in a cell, or the start of its range."""
+    return parse_clock(RANGE_END.sub(r"\1", NO_DATE.sub("", cell[:100])))
 
 
 def rare_clock(cell: str) -> str:
@@ -140,7 +152,9 @@ class TimeParts:
         self._step_minutes = 0
         self._has_ranges = False
         self._after_date = ""
-        self._has_only_zone = [part_named(table.header[it]) for it in columns[1:]] == ["zone"]
+        self._zones = [it for it in columns[1:] if part_named(table.header[it]) == "zone"]
+        self._has_only_zone = len(self._zones) == len(columns[1:]) == 1
+        self._milliseconds: int | None = None
         cells = {
             it: list(filter(None, map(written, first.columns[it][:_CELLS_EXAMINED])))
             for it in columns
@@ -152,6 +166,7 @@ class TimeParts:
         )
         if not self._is_verbatim:
             self._examine_dates(cells)
+            self._examine_refinement(cells)
             self._examine_clocks(cells)
         elif not self.clock_columns:
             self._date_format = self.format
@@ -163,7 +178,10 @@ class TimeParts:
 
     def option(self, index: int, meaning: str) -> list[str]:
         """Returns the values of --time that give one of the columns a meaning."""
-        meanings = self._meanings | {index: [*self._meanings.get(index, ()), meaning]}
+        return self._option({index: [*self._meanings.get(index, ()), meaning]})
+
+    def _option(self, changed: dict[int, list[str]]) -> list[str]:
+        meanings = self._meanings | changed
         endings = {it: f"={','.join(each)}" for it, each in meanings.items()}
         return [self._table.reference(it) + endings.get(it, "") for it in self._columns]
 
@@ -181,6 +199,8 @@ class TimeParts:
         else:
             cells = block.columns[self._columns[0]]
             texts = cells if self._table.separator else list(map(written, cells))
+        if self._milliseconds is not None:
+            return list(map(_with_milliseconds, texts, block.columns[self._milliseconds]))
         if self._after_date:
             return list(map(self._with_clock, texts))
         return [RANGE_END.sub(r"\1", each[:200]) for each in texts] if self._has_ranges else texts
@@ -200,6 +220,8 @@ class TimeParts:
             if numbers and cell.isdecimal() and len(cell) <= len("300"):
                 is_end = self._parts[self.clock_columns[0]] == "hour"
                 minute = (numbers.index(int(cell)) + is_end) * self._step_minutes
+                if self.clock_columns[1:] and (clock := parse_clock(f"0{clocks[index][2:8]}")):
+                    minute += clock.clock_us // (60 * SECOND_US)
                 hours = len(numbers) * self._step_minutes // 60
                 clocks[index] = on_odd_day(clocks[index], minute, hours)
         return dates, clocks
@@ -236,12 +258,64 @@ class TimeParts:
             it: given[it] for it in self.clock_columns if given.get(it) in _CLOCK_NUMBERS
         }
 
+    def _examine_refinement(self, cells: dict[int, list[str]]) -> None:
+        """Finds milliseconds beside a whole time, and intervals that are numbered in each hour."""
+        named = parts_named(self._table, self.clock_columns)
+        has_seconds = nearly_all(_SECONDS.search, cells[self._columns[0]])
+        if has_seconds and [*(named | self._parts).values()] == ["millisecond"]:
+            self._milliseconds, self._parts = self.clock_columns.pop(), {}
+            self.remarks.append(f"{self._table.label(self._milliseconds)} has the milliseconds")
+        elif [*named.values()][:2] == ["hour", "period"]:
+            hour, interval = self.clock_columns[:2]
+            if hour not in self._parts or interval not in self._parts:
+                self._number_intervals(hour, interval)
+            if self._parts.get(hour) == "60min":
+                self._find_odd_days(hour, "60min")
+
+    def _number_intervals(self, hour: int, interval: int) -> None:
+        pairs: set[tuple[int, int]] = set()
+        for block in self._table.blocks():
+            cells = set(
+                zip(*(map(written, block.columns[it]) for it in (hour, interval)), strict=True)
+            )
+            pairs |= {
+                (int(a), int(b)) for a, b in cells if re.fullmatch(r"\d\d? \d{1,3}", f"{a} {b}")
+            }
+        hours, count = {it for it, _ in pairs}, max((it for _, it in pairs), default=0)
+        if str(count) not in WITHIN_HOUR:  # they are numbered through the day
+            self.clock_columns.remove(hour)
+            return
+        is_end = max(hours) >= DAY_MINUTES // 60 or END_WORDS.search(
+            words(self._table.header[hour])
+        )
+        firsts = ["hour"] if 0 in hours else ["60min"] if is_end else ["60min", "hour"]
+        lengths = [it for it in (15, 5, 30, 10) if it * count <= 60]  # noqa: PLR2004
+        if len(pairs) > len(hours) > 1 and 60 / count in lengths:
+            lengths = [60 // count]
+        choices = [{hour: a, interval: f"{b}min"} for b in lengths for a in firsts]
+        self._parts |= choices[0]
+        answers = [
+            FileAnswer(
+                f"intervals of {it[interval]}, and hours from {int(it[hour] != 'hour')}",
+                {"time": self._option({index: [part] for index, part in it.items()})},
+            )
+            for it in choices
+        ]
+        if choices[1:]:
+            self._doubts.add(
+                f"the rows do not show how {self._table.labels((hour, interval))} are numbered:"
+                " add --time for each column, with =60min for hours from 1, =hour for hours from"
+                " 0, and a length such as =15min for the intervals",
+                "time",
+                answers=answers,
+            )
+
     def _examine_clocks(self, cells: dict[int, list[str]]) -> None:
         named = parts_named(self._table, self._columns)
         for position, index in enumerate(self.clock_columns):
             if index in self._parts or not nearly_all(PLAIN_NUMBER.fullmatch, cells[index]):
                 continue
-            if not position:
+            if not position and index not in self._zones:
                 self._parts[index] = self._clock_meaning(index)
             elif named[index] in _CLOCK_NUMBERS:
                 self._parts[index] = named[index]
@@ -335,6 +409,8 @@ class TimeParts:
         """Returns "?" for a missing time of day, which must not pass for midnight."""
         if self._is_verbatim or (len(cells) == 1 and ":" in cells[0][:3]):
             return " ".join(cells) or "?"
+        if self.clock_columns[-1] in self._zones and OFFSET_HOURS.fullmatch(cells[-1]):
+            cells = [*cells[:-1], offset_name(int(float(cells[-1]) * HOUR_US))]
         parts = [self._parts.get(each, "") for each in self.clock_columns]
         texts = [NO_DATE.sub("", it) for it, part in zip(cells, parts, strict=True) if not part]
         try:
@@ -345,6 +421,8 @@ class TimeParts:
         if parts[0]:
             # Only a clock ends the day with 24:00; no period starts then.
             is_valid = 0 <= seconds <= DAY_MINUTES * 60 - parts[0].endswith("min")
+            if not is_valid and self._odd_days and parts[1:]:  # the 25th hour keeps its minutes
+                return f"{_clock_text(int(seconds))}?"
             if not is_valid or any(each >= 3600 for each in addends[1:]):  # noqa: PLR2004
                 return f"{' '.join(cells)}?"
             whole = int(seconds)
@@ -356,6 +434,12 @@ class TimeParts:
             fraction = f"{seconds:.6f}"[1:] if seconds < 1 else "?"
             texts[0] = re.sub(r"^[\d:]+", lambda it: it[0] + fraction, texts[0])
         return " ".join(texts).strip() or "?"
+
+
+def _with_milliseconds(text: str, cell: object) -> str:
+    if re.fullmatch("[0-9]{1,3}", digits := written(cell)) and (match := _SECONDS.search(text)):
+        return f"{text[: match.end()]}.{digits.zfill(3)}{text[match.end() :]}"
+    return text and f"{text} {digits}?"
 
 
 def _clock_text(seconds: int) -> str:

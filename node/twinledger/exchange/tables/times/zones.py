@@ -4,7 +4,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import timezone
 from functools import lru_cache
-from itertools import pairwise
+from itertools import cycle, pairwise
 from typing import Final
 
 from twinledger.exchange.tables.table import quoted
@@ -65,7 +65,7 @@ class _Stretch:
     """Rows that follow each other and lie in one repeated hour."""
 
     before_us: int | None
-    lines: list[int] = field(default_factory=list)
+    rows: list[Hashable] = field(default_factory=list)
     clocks_us: list[int] = field(default_factory=list)
 
 
@@ -73,13 +73,18 @@ class RepeatedHours:
     """Decides by the order of the rows whether a repeated time is its first or second pass.
 
     The clock must jump back exactly once within a series' rows of that hour. For a series with too
-    few rows, it may do so within the rows of all series.
+    few rows, it may do so within the rows of all series. A row is known by its line and its key.
+
+    Attributes:
+        paired: The passes of rows that have each time twice in turn, if they are in the order of
+            their times. Sorting by the clock may have swapped them.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._passes: dict[int, int] = {}
-        self._passes_in_file: dict[int, int] = {}
+        self._passes: dict[Hashable, int] = {}
+        self.paired: dict[Hashable, int] = {}
+        self._passes_in_file: dict[Hashable, int] = {}
         self._last_us: dict[Hashable, int] = {}
         self._open: dict[Hashable, _Stretch] = {}
         self._count = 0
@@ -99,24 +104,24 @@ class RepeatedHours:
         for key, line, clock_us in zip(keys, lines, clocks_us, strict=True):
             self._count += clock_us in repeated
             for each in (key, None):
-                self._add_row(each, line, clock_us, clock_us in repeated)
+                self._add_row(each, (line, key), clock_us, clock_us in repeated)
         if self._count > _REPEATED_ROWS_MAX:
             detail = f"{self._name} has more than {_REPEATED_ROWS_MAX:,} rows in repeated hours"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
-    def passes(self) -> dict[int, int]:
-        """Returns 0 or 1 for each line whose pass is known, after all rows were added."""
+    def passes(self) -> dict[Hashable, int]:
+        """Returns 0 or 1 for each row whose pass is known, after all rows were added."""
         for key in list(self._open):
             self._close(key, None)
         return self._passes_in_file | self._passes
 
-    def _add_row(self, key: Hashable, line: int, clock_us: int, is_repeated: bool) -> None:
+    def _add_row(self, key: Hashable, row: Hashable, clock_us: int, is_repeated: bool) -> None:
         stretch = self._open.get(key)
         if stretch and (not is_repeated or abs(clock_us - stretch.clocks_us[0]) > 2 * HOUR_US):
             self._close(key, clock_us)
         if is_repeated:
             stretch = self._open.setdefault(key, _Stretch(self._last_us.get(key)))
-            stretch.lines.append(line)
+            stretch.rows.append(row)
             stretch.clocks_us.append(clock_us)
         self._last_us[key] = clock_us
 
@@ -127,6 +132,9 @@ class RepeatedHours:
         directions = [1 if b > a else -1 for a, b in ends if a is not None and b is not None]
         if key is None and directions not in ([1, 1], [-1, -1]):
             return  # the file is not sorted by time
+        is_paired = clocks_us[::2] == clocks_us[1::2] == [*dict.fromkeys(clocks_us)]
+        if key is not None and is_paired and len(set(directions)) == 1:
+            self.paired.update(zip(stretch.rows, cycle((0, 1)[:: directions[0]])))
         readings = []
         for direction in set(directions) or {1, -1}:
             # Rows of different series may share a time; within a series that is the jump.
@@ -138,4 +146,4 @@ class RepeatedHours:
                 )
         if len(readings) == 1:
             passes = self._passes_in_file if key is None else self._passes
-            passes.update(zip(stretch.lines, readings[0], strict=True))
+            passes.update(zip(stretch.rows, readings[0], strict=True))

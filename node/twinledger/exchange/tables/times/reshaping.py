@@ -1,0 +1,24 @@
+"""Gives a table the shape that the reader of samples needs: one whole time in each row."""
+
+from twinledger.exchange.questions import Doubts
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Block, Table, first_block
+from twinledger.exchange.tables.times.day_sections import with_dates
+from twinledger.exchange.tables.times.elapsed import started
+from twinledger.exchange.tables.times.intervals import unfolded
+from twinledger.exchange.tables.times.side_by_side import stacked
+
+
+def reshaped(
+    table: Table, mapping: TableMapping, doubts: Doubts, one_series: str | None
+) -> tuple[Table, Block, TableMapping]:
+    """Returns the table to read, its first block and its options. At most one step applies."""
+    step = started if mapping.start or mapping.step else unfolded
+    result, mapping = step(table, mapping, doubts)
+    first = first_block(result)
+    if result is not table:
+        return result, first, mapping
+    result, mapping = stacked(table, first, mapping, doubts, one_series)
+    if result is table:
+        result, mapping = with_dates(table, first, mapping)
+    return result, first if result is table else first_block(result), mapping

@@ -1,0 +1,149 @@
+"""Turns tables that stand side by side, each with its own times, into one long table."""
+
+import re
+from bisect import bisect
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import Final
+
+from twinledger.exchange.questions import Doubts
+from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.columns import Columns, column_in
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Block, Row, Table
+from twinledger.exchange.tables.time_headers import words
+from twinledger.exchange.tables.times.intervals import METER, LongTable
+from twinledger.exchange.tables.times.stated_zones import stated_zone
+from twinledger.exchange.tables.times.time_columns import is_clock
+from twinledger.exchange.tables.times.time_parts import MIDNIGHT, heading_of, time_option
+from twinledger.inputs.dates import looks_like_time
+from twinledger.inputs.numerals import numeral_of
+from twinledger.ledger.errors import Code, LedgerError
+
+_OF_ONE_TABLE: Final = frozenset(
+    {"twin_column", "series", "series_column", "value_column", "group_by", "quality", "good"}
+)
+
+
+def stacked(
+    table: Table, first: Block, mapping: TableMapping, doubts: Doubts, one_series: str | None
+) -> tuple[Table, TableMapping]:
+    """Returns the long table with its options, or else its arguments.
+
+    If the wanted values are all of one table, only the options change.
+
+    Raises:
+        LedgerError: BAD_REQUEST if --time COL=own does not fit; FILE_AMBIGUOUS.
+    """
+    options = [time_option(table, each) for each in mapping.time]
+    own = sorted({table.index(it, "--time") for it, marks in options if "own" in marks})
+    dated = [i for i, it in enumerate(first.columns) if it and looks_like_time(written(it[0]))]
+    if not own and (mapping.time or not dated[1:]):
+        return table, mapping
+    columns = Columns(table, first, mapping, doubts)
+    starts = own or [it for it in dated if it in columns.free]
+    clocks = columns.mostly(is_clock, (it + 1 for it in starts if it + 1 in columns.free))
+    times = [[it, it + 1] if it + 1 in clocks else [it] for it in starts]
+    counters = _counters(table, columns, starts)
+    for index in (*starts, *clocks, *counters):
+        columns.free.pop(index, None)
+    if not own and not _are_alike(table, columns, times):
+        return table, mapping
+    chosen = columns.take_chosen()
+    if not chosen and (wanted := table.find(mapping.value_column or one_series or "?")) is not None:
+        chosen = {wanted: ""}
+    is_chosen, names = bool(chosen), columns.take_rest(chosen)
+    times_of = {it: times[max(bisect(starts, it) - 1, 0)] for it in names}
+    if is_chosen and len({it[0] for it in times_of.values()}) == 1:
+        return table, replace(mapping, time=tuple(map(table.reference, times_of[min(names)])))
+    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
+    if len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys():
+        if not own:
+            return table, mapping
+        detail = f"{table.name}: these zones or options need a run for each column of times"
+        raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose its values with --column COL")
+    renamed = {table.find(column_in(table, it)[0]) for it in mapping.rename}
+    columns.check_names({i: it for i, it in names.items() if i not in renamed})
+    doubts.stop_if_any()
+    notes = [f"each of the columns {table.labels(starts)} has the times of the values after it"]
+    notes += [f"row numbers left out: {table.labels(counters)}"] if counters else []
+    units = {it: table.unit(it) for it in names}
+    header = [table.reference(starts[0]), "series", "value", "unit"]
+
+    def block_of(block: Block) -> Block:
+        rows: list[Row] = []
+        for index, name in names.items():
+            cells = zip(
+                block.lines, _texts(block, times_of[index]), block.columns[index], strict=True
+            )
+            rows += [
+                (at, (time, name, it, units[index]))
+                for at, time, it in cells
+                if time or written(it)
+            ]
+        rows += [(at, [""] * len(header)) for at in {*block.lines} - {at for at, _ in rows}]
+        return Block.of(rows, len(header), block.misfits)._replace(remarks=block.remarks)
+
+    def by_series(option: str) -> str:
+        column, rest = column_in(table, option)
+        index = table.find(column)
+        return option if index is None else f"{names.get(index, column)}={rest}".removesuffix("=")
+
+    is_local = any("local" in marks for _, marks in options)
+    return LongTable.of(table, header, block_of, times[0], notes + columns.notes), replace(
+        mapping,
+        time=(header[0] + "=local" * is_local,),
+        series_column="series",
+        value_column="value",
+        column=(),
+        ignore=(),
+        rename=(),
+        text=tuple(map(by_series, mapping.text)),
+        number=tuple(map(by_series, mapping.number)),
+        unit=tuple(map(by_series, mapping.unit)),
+        convert=tuple(map(by_series, mapping.convert)),
+    )
+
+
+def _texts(block: Block, time: Sequence[int]) -> list[str]:
+    dates = list(map(written, block.columns[time[0]]))
+    if len(time) == 1:
+        return dates
+    pairs = zip(dates, map(written, block.columns[time[1]]), strict=True)
+    return [day and f"{MIDNIGHT.sub('', day[:100])} {clock or '?'}" for day, clock in pairs]
+
+
+def _counters(table: Table, columns: Columns, starts: Sequence[int]) -> list[int]:
+    """Returns the columns of row numbers, if each table begins with one."""
+    before = [it - 1 for it in starts]
+    if -1 in before or len({table.header[it] for it in before}) > 1:
+        return []
+    pairs = [it for index in before for it in pairwise(columns.cells(index))]
+    counts = all(re.fullmatch(r"\d{2,20}", a + b) and int(b) - int(a) == 1 for a, b in pairs)
+    return before if pairs and counts else []
+
+
+def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -> bool:
+    """Returns whether numbers follow each time, and the times' headers are built in one way.
+
+    A column such as "Time of maximum" says nothing about the values after it.
+    """
+    values = [it for it in columns.free if columns.cells(it)]
+    starts = [it[0] for it in times]
+    if not starts[1:] or {bisect(starts, it) - 1 for it in values} != {*range(len(starts))}:
+        return False
+    headers = list(map(words, table.header))
+    if columns.mostly(numeral_of, values) != values or any(
+        METER.fullmatch(headers[it]) or headers[it] == "id" for it in values
+    ):
+        return False
+    if len({headers[it] for it in starts}) == 1:
+        return bool(headers[starts[0]])
+    widths = {b - a for a, b in pairwise([*starts, len(headers)])}
+    if len(widths) > 1 or any(headers[it - 1] in headers[it].split() for it in starts[1:]):
+        return False
+    if len({re.sub(r"\d|\b[a-z]\b| ", "", headers[it]) for it in starts}) == 1:
+        return True
+    pairs = [({*headers[it[0]].split()}, {*headers[it[-1] + 1].split()}) for it in times]
+    return all(a & b for a, b in pairs) and len({frozenset(a - b) for a, b in pairs}) == 1
