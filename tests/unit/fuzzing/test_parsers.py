@@ -342,6 +342,12 @@ def test_an_archived_sample_beyond_the_calendar_is_refused_alone(time: str, tmp_
     assert (staging.sample_count, len([*staging.spool.refusals()])) == (2, 1)
 
 
+def test_a_date_of_early_1970_is_taken_but_seconds_are_no_microseconds(tmp_path: Path):
+    (file := tmp_path / "a.csv").write_text("t,x\n1970-01-21T08:00Z,1\n1773520200,2\n")
+    staging = stage(file, TableMapping(twin="a", time_format="us"))
+    assert (staging.sample_count, len([*staging.spool.refusals()])) == (1, 1)
+
+
 def test_a_short_year_that_can_only_come_first_needs_no_order(tmp_path: Path):
     (file := tmp_path / "a.csv").write_text("t,x\n99-03-01T08:00Z,1\n")
     assert read_file(file, twin="a").times == ["1999-03-01T08:00:00Z"]

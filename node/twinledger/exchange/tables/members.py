@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
-from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.questions import Doubts, FileAmbiguous, FileAnswer
 from twinledger.exchange.records import Loss, Note, Record, SampleRun
 from twinledger.exchange.tables.asking.siblings import read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
@@ -77,13 +77,13 @@ class Members:
         for cause, names in self._left_out.items():
             yield Loss(f"files in {self._name} that {cause}: {listed(names)}", len(names))
 
-    def only_table(self) -> Member:
+    def only_table(self, reason: str = "") -> Member:
         """Returns the table for a reader that takes one, or raises FILE_AMBIGUOUS."""
         if len(self.tables) == 1:
             return self.tables[0]
         names, doubts = [each.name for each in self.tables], Doubts(self._name)
         doubts.add(
-            f"it has the tables {listed(map(argument, names))}: add --table NAME",
+            f"it has the tables {listed(map(argument, names))}{reason}: add --table NAME",
             "table",
             answers=[FileAnswer(f"only {it}", {"table": [it]}) for it in names[:_ANSWERS_MAX]],
         )
@@ -101,7 +101,7 @@ class Members:
         readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
         for member in readers:
             prefix = _stem(member) if stems[_stem(member)] == 1 else member
-            for record in read_beside_others(member, readers, self.mapping):
+            for record in self._with_own_start(read_beside_others(member, readers, self.mapping)):
                 if isinstance(record, SampleRun) and record.times_us and member:
                     if self._combine == "apart":
                         record.series = f"{prefix} {record.series}"
@@ -133,6 +133,18 @@ class Members:
                     ],
                 )
                 raise doubts.error()
+
+    def _with_own_start(self, records: Iterator[Record]) -> Iterator[Record]:
+        """Asks for one table if --start is given or needed, since each run has its own."""
+        reason = ", and a start is that of only one"
+        if self.mapping.start:
+            self.only_table(reason)
+        try:
+            yield from records
+        except FileAmbiguous as error:
+            if any("start" in it.options for each in error.questions for it in each.answers):
+                self.only_table(reason)
+            raise
 
     def _in_folder(self, top: Path) -> Iterator[Member]:
         def refuse(error: OSError) -> None:

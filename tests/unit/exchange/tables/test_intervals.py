@@ -6,7 +6,7 @@ from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
 
-HOURS = [f"H{n:02}" for n in range(1, 25)]
+HOURS = [f"HE{n:02}" for n in range(1, 25)]
 
 
 def reading(folder, *rows, **options):
@@ -28,7 +28,7 @@ def reading(folder, *rows, **options):
         ([f"{n:02}00" for n in range(24)], "14T00:00", "14T23:00", "start"),
         ([f"{n}-{n + 1}" for n in range(24)], "14T00:00", "14T23:00", "start"),
         ([f"HH{n}" for n in range(1, 49)], "14T00:00", "14T23:30", "start"),
-        (range(1, 97), "14T00:00", "14T23:45", "start"),
+        ([f"QH{n}" for n in range(1, 97)], "14T00:00", "14T23:45", "start"),
         (HOURS, "14T00:00", "14T23:00", "start"),
     ],
 )
@@ -75,7 +75,7 @@ def test_columns_between_the_intervals_are_their_qualities(tmp_path, status):
     ],
 )
 def test_a_day_may_have_23_or_25_hours(tmp_path, day, cells, first, last):
-    result = reading(tmp_path, ["Date", *HOURS, "H25"], [day, *cells], zone="Europe/Berlin")
+    result = reading(tmp_path, ["Date", *HOURS, "HE25"], [day, *cells], zone="Europe/Berlin")
     assert (result.times[0][8:13], result.times[-1][8:13], result.refusals) == (first, last, [])
     assert result.values == list(range(len(set(result.times))))
 

@@ -70,7 +70,8 @@ def test_verdicts_alone_are_a_series(tmp_path):
 
 def test_values_beside_their_own_times_do_not_get_those_of_others(tmp_path):
     text = f"Time A,Temp,Time B,Pressure\n{T1},20,{T2},5\n"
-    for options in ({}, {"time": 1}, {"time": 3}):
+    assert read(tmp_path, text, twin="p").series == {"p Temp": [(T1, 20)], "p Pressure": [(T2, 5)]}
+    for options in ({"time": 1}, {"time": 3}):
         with refused(Code.FILE_AMBIGUOUS, "--column COL"):
             read(tmp_path, text, twin="p", **options)
     assert read(tmp_path, text, twin="p", time=3, column=4).series == {"p Pressure": [(T2, 5)]}

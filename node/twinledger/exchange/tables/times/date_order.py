@@ -128,11 +128,12 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
         return monthly[0]
     if len(daily) != 1:
         return None
-    # Whole days may be a typical day of each month, or the first of some.
+    # Whole days may be a typical day of each month, or the first of each since January.
     if _runs_through_midnight(dates, steps[daily[0]]):
         are_firsts = any(_are_firsts(each.days[it] for each in dates) for it in monthly)
         are_whole = all(each.hours == dates[0].hours for each in dates)
-        is_open = len(dates) == YEAR_MONTHS or (are_firsts and are_whole)
+        has_new_year = any(_are_firsts([each.days[daily[0]]]) for each in dates)
+        is_open = len(dates) == YEAR_MONTHS or (are_firsts and are_whole and has_new_year)
         return None if monthly and is_open else daily[0]
     # Days in a row may be months or years in another order, unless they pass a month's end.
     months = {(WALL_EPOCH + it.days[daily[0]] * DAY_US * MICROSECOND).month for it in dates}

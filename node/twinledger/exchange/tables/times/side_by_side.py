@@ -50,9 +50,8 @@ def stacked(
         columns.free.pop(index, None)
     if not own and not _are_alike(table, columns, times):
         return table, mapping
-    chosen = columns.take_chosen()
-    if not chosen and (wanted := table.find(mapping.value_column or one_series or "?")) is not None:
-        chosen = {wanted: ""}
+    wanted = table.find(mapping.value_column or one_series or "?")
+    chosen = columns.take_chosen() or ({} if wanted is None else {wanted: ""})
     is_chosen, names = bool(chosen), columns.take_rest(chosen)
     times_of = {it: times[max(bisect(starts, it) - 1, 0)] for it in names}
     if is_chosen and len({it[0] for it in times_of.values()}) == 1:
