@@ -61,6 +61,15 @@ class FileAnswer(NamedTuple):
         return self._asdict()
 
 
+def together(*answers: FileAnswer) -> FileAnswer:
+    """Returns one answer that says all that some do. At most one of them has a blank."""
+    options: dict[str, Any] = {}
+    for each in answers:
+        options = each.added_to(options)
+    label = "; ".join(each.label for each in answers)
+    return FileAnswer(label, options, "".join(each.blank for each in answers))
+
+
 def _values(value: object) -> Sequence[object]:
     if isinstance(value, Mapping):
         return [f"{left}={right}" for left, right in value.items()]
@@ -76,18 +85,36 @@ class FileQuestion(NamedTuple):
         options: The names of all options that can decide it.
         answers: The answers, the likeliest first. There are none if the file itself must change,
             or only its user knows which.
+        line: The line that it is about; 0 if none.
+        advice: The end of `text`, which names the options.
     """
 
     file: str
     text: str
     options: tuple[str, ...] = ()
     answers: tuple[FileAnswer, ...] = ()
+    line: int = 0
+    advice: str = ""
+
+    @classmethod
+    def of(
+        cls, position: tuple[str, int], problem: str, advice: str, answers: Sequence[FileAnswer]
+    ) -> "FileQuestion":
+        """Returns a question about a file and a line, which the options of its answers decide."""
+        file, line = position
+        text = ": ".join(filter(None, (f"line {line}" if line else "", problem, advice)))
+        options = dict.fromkeys(key for each in answers for key in each.options)
+        return cls(file, text, tuple(options), tuple(answers), line, advice)
 
     @property
     def problem(self) -> str:
         """The text without its advice."""
-        match = re.match(r"((?:line \d+: )?+.+?): (?:(?!: ).)*--[a-z]", self.text)
-        return match[1] if match else self.text
+        return self.text.removesuffix(f": {self.advice}")
+
+    @property
+    def form(self) -> str:
+        """A text that is the same for questions that have the same answers to choose from."""
+        return repr([each.options for each in self.answers] or self.text)
 
     def depends_on(self, answers: Iterable[FileAnswer]) -> bool:
         """Returns whether the answers to other questions may have decided or changed this one."""
@@ -117,6 +144,13 @@ class FirstRows(NamedTuple):
     rows: Sequence[tuple[int, Sequence[str]]]
     width: int = 0
 
+    def columns_in(self, questions: Iterable[FileQuestion]) -> list[int]:
+        """Returns the indexes of the columns that the answers to some questions name."""
+        options = (it for each in questions for a in each.answers for it in a.options.values())
+        texts = (it for each in options for it in _values(each) if isinstance(it, str))
+        named = {it for each in texts for it in (each, each.rpartition("=")[0]) if it}
+        return [index for index, name in enumerate(self.header) if {name, str(index + 1)} & named]
+
 
 class Inquiry(NamedTuple):
     """All that is open about one source of an import.
@@ -136,7 +170,7 @@ class Inquiry(NamedTuple):
     @property
     def form(self) -> str:
         """A text that is the same for sources that have the same answers to choose from."""
-        return repr([[it.options for it in each.answers] or each.text for each in self.questions])
+        return repr([each.form for each in self.questions])
 
 
 class FileAmbiguous(LedgerError):  # noqa: N818 - named like its code
@@ -221,11 +255,13 @@ class Doubts:
     ) -> None:
         """Adds a doubt with the options that decide it, unless there is one on this topic.
 
-        The first of `answers` is the likeliest.
+        A sentence has the form "problem: advice". The first of `answers` is the likeliest.
         """
-        text = f"line {line}: {sentence}" if line else sentence
-        question = FileQuestion(self._name, text, tuple(options.split()), tuple(answers))
-        self._questions.setdefault(topic or sentence, question)
+        if (topic or sentence) not in self._questions:
+            match = re.match(r"(.+?): (?=(?:(?!: ).)*--[a-z])", sentence)
+            problem, advice = (match[1], sentence[match.end() :]) if match else (sentence, "")
+            question = FileQuestion.of((self._name, line), problem, advice, answers)
+            self._questions[topic or sentence] = question._replace(options=(*options.split(),))
 
     def stop_if_any(self) -> None:
         """Raises FILE_AMBIGUOUS if there is a doubt."""

@@ -162,12 +162,16 @@ class Refusal(NamedTuple):
         cause: The same words for all refusals of one kind, with the option that helps, if any.
         detail: What is particular to this one, such as the value.
         cells: Its row, if it is in a table.
+        cell: The one cell that is at fault, if any.
+        column: What an option calls the column or the series of that cell.
     """
 
     position: Position
     cause: str
     detail: str = ""
     cells: Sequence[str] = ()
+    cell: str = ""
+    column: str = ""
 
 
 class Loss(NamedTuple):

@@ -15,6 +15,20 @@ from tests.support.cli.commands import invoke
 from twinledger.client import FileAmbiguous
 
 LOGGER = ("Time;Flow", "1/2/2026 08:00;1", "1/2/2026 08:10;ERR", "1/2/2026 08:20;3")
+A, B = "2026-03-01T08:00Z", "2026-03-01T08:10Z"
+CAVE = {
+    "@context": "dtmi:dtdl:context;2",
+    "@id": "dtmi:utility:Cave;1",
+    "@type": "Interface",
+    "contents": [
+        {
+            "@type": ["Telemetry", "Temperature"],
+            "name": "air",
+            "schema": "double",
+            "unit": "degreeCelsius",
+        }
+    ],
+}
 
 
 def commands(text):
@@ -94,6 +108,37 @@ def test_a_terminal_is_asked_and_each_file_keeps_its_answers(file, layout):
     assert process.returncode == 0, text
     assert "3 | 1/2/2026 08:10 | ERR" in text
     assert "That does not work" in text
-    assert "-     2026-01-31T23:00:00Z  1, 3" in text
-    assert "m     2026-03-01T07:00:00Z  1" in text
+    assert "-     1, 3          2026-01-31T23:00:00Z" in text
+    assert "m     1             2026-03-01T07:00:00Z" in text
     assert ["nothing to record" in pasted(each).stdout for each in commands(text)] == [True] * 2
+
+
+def test_the_first_answer_to_a_stopped_plan_keeps_the_data(file, ledger):
+    def answered(*files, **options):
+        answer = ledger.imports.plan(*files, **options).answers[0]
+        (plan := ledger.imports.plan(*files, **answer.added_to(options))).check()
+        return answer.options, str(plan)
+
+    model, cave = file(json.dumps(CAVE), name="cave.json"), {"twin": "cave", "model": CAVE["@id"]}
+    options, text = answered(model, file("time,Air (°F)", f"{A},50"), **cave)
+    assert options == {"rename": ("Air (°F)=air",)}
+    assert "stored as  degreeCelsius  10" in text
+    assert "assumed: air in degreeCelsius" in answered(model, file("time,Air", f"{A},5"), **cave)[1]
+    register = file("Tag,Type,Maker", "c1,Cave,KSB")
+    assert answered(model, register, id="Tag", model_column="Type")[0] == {"label": ("Cave",)}
+    assert answered(file("Tag,Qty", "bolt,4", "bolt,6"), id="Tag")[0] == {"sum": ("Qty",)}
+    powers = file("time,p", ",kW", f"{A},1"), file("time,p", ",MW", f"{B},1", name="b.csv")
+    assert answered(*powers, twin="powers")[0] == {"convert": ("p=kilowatt",)}
+
+
+def test_no_command_is_printed_that_would_leave_nothing(command, file):
+    name = file("time,a", f"{A},1")
+    stopped = command("import", name, "--twin", "none", "--model", "dtmi:no:X;1", "--dry-run")
+    assert "not registered" in stopped.stderr
+    assert "--skip-refused" not in stopped.stderr
+
+
+def test_the_first_rows_show_the_column_that_is_asked_about(command, file):
+    header = ",".join(f"temperature {it}" for it in range(30))
+    name = file(f"time,{header},lot", f"{A}{',1' * 30},0071", f"{B}{',1' * 30},12E3")
+    assert "|..| 12E3" in command("import", name, "--twin", "wide", "--dry-run").stderr

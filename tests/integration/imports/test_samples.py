@@ -39,7 +39,7 @@ def test_a_loggers_file_is_shown_and_recorded_after_a_yes(command, file, ledger)
     declined = command(*words, text="n\n")
     assert declined.exit_code == 1
     assert "2026-03-13T08:50:00Z" in declined.stdout
-    line = "new 3 samples in 2 series    there already 0    gaps left out 1    conflicts 0"
+    line = "3 new + 1 without a value\n  new 1 twin\n  new 3 samples in 2 series\n"
     assert line in declined.stdout
     assert "created empty: AHU 1/2" in declined.stdout
     assert command(*words).exit_code == 2  # nobody answers

@@ -549,3 +549,26 @@ def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     expect(ana.page.locator("main")).to_contain_text("Recorded 3 samples, in 1 transaction")
     samples = ana.twins__samples(pump, ana.twins__get(pump).series[0].name)
     assert [value for _, value in samples] == [73.9, 74, 1]
+
+
+@full
+def test_an_answer_stays_chosen_when_another_sheet_has_its_question(ana, tmp_path):
+    book = openpyxl.Workbook()
+    for sheet in (book.active, book.create_sheet("Cave2")):
+        sheet.append(["Time", "Temp (°C)", "Flow (l/s)"])
+        sheet.append(["1/2/2026 08:00", 4.5, 12])
+    book.save(file := tmp_path / "caves.xlsx")
+    pump = ana.twin(model="")
+    ana.page.get_by_role("link", name="Import").click()
+    ana.page.wait_for_url("**/import")
+    settle(ana.page)
+    ana.upload("File", file, file.read_bytes())
+    ana.press("Show the plan")
+    for name in ("Cave2", "day first"):
+        ana.page.get_by_role("radio", name=name).check()
+    ana.field("Twin").fill(pump)
+    ana.press("Show the plan")
+    expect(ana.page.locator(".inquiry")).to_contain_text("You chose another table")
+    ana.press("Show the plan")
+    expect(ana.page.locator(".plan")).to_contain_text("2026-02-01")
+    ana.check("import-sheet")

@@ -19,6 +19,7 @@ from twinledger.exchange.questions import (
 )
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.asking.inquiries import Reader, Trial, inquire, try_reading
+from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -36,7 +37,11 @@ def interview(
     waiting = [index for index, each in enumerate(inquiries) if each.questions]
     while waiting:
         index = waiting.pop(0)
-        settled[index] = own = _settle(files[index], options)
+        own = options
+        for question in inquiries[index].questions:
+            if ONE_SENSOR in question.answers:  # reading this file alone would not find it
+                own = _ask(question).added_to(own)
+        settled[index] = own = _settle(files[index], own)
         alike = [each for each in waiting if inquiries[each].form == inquiries[index].form]
         names = printable(first_few([files[each] for each in alike]))
         twin = f", with the twin {printable(own['twin'])}," if own.get("twin") else ""
@@ -83,7 +88,7 @@ def _settle(file: str, options: Options) -> Options:
             stop_at_questions(error, [file], options)
         if trial.first_rows and trial.first_rows != rows:
             rows = trial.first_rows
-            click.echo("\n".join(["", *row_lines(rows)]))
+            click.echo("\n".join(["", *row_lines(rows, trial.questions)]))
         is_named = rows is not None and rows.file == question.file
         answered = _ask(question._replace(file="") if is_named else question).added_to(options)
         try:

@@ -3,11 +3,11 @@
 import json
 import os
 import shutil
+import sys
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from functools import partial
-from itertools import product, zip_longest
+from itertools import zip_longest
 from typing import Final, NamedTuple, NoReturn
 
 import click
@@ -18,25 +18,20 @@ from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder
 from twinledger.client import ImportPlan, LedgerError
-from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FirstRows, Inquiry
-from twinledger.exchange.records import advised_options
-from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.asking.foresight import (
-    DROP_BOTH,
-    KEEP_BOTH,
-    SKIP_CONFLICTS,
-    SKIP_REFUSED,
+from twinledger.exchange.questions import (
+    FileAmbiguous,
+    FileAnswer,
+    FileQuestion,
+    FirstRows,
+    Inquiry,
 )
+from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.asking.inquiries import offered, try_reading
-from twinledger.exchange.tables.mapping import Options
+from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable
 
 _CELL_WIDTH_MAX: Final = 26
-_CREATE_MISSING: Final = FileAnswer("create the twins that are missing", {"create_missing": True})
-_CORRECT: Final = FileAnswer(
-    "correct the ledger's samples", {"correct": True, "reason": "WHY"}, "WHY"
-)
 
 
 class _Next(NamedTuple):
@@ -68,6 +63,8 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
                 " twins, import each on its own."
             )
         step = "run the command that is right" if len(own) > 1 else "run"
+        if len({repr(with_answers({}, it).get("table")) for it in inquiry.solutions}) > 1:
+            step = "for each table that you want, run the command that is right"
         if any(placeholder("")[:-1] in each.command for each in own):
             step = f"replace each '{placeholder('...')}', and {step}"
         lines += [f"Next: {step}:", *_command_lines(own)] if own else []
@@ -83,15 +80,16 @@ def stop_at_plan(
 ) -> NoReturn:
     """Prints why a plan cannot run, and for each part of the files the commands that go on."""
     commands = [
-        _next(files, options, [each for each in answers if each])
+        _next(files, options, [answer])
         for files, options in parts
-        for answers in product(_about_refusals(plan, files, options), _about_conflicts(plan))
+        for answer in plan.answers
+        if _fits(answer, files, options)
     ]
-    commands = [each for each in commands if each.choices]  # none if the ledger changed since
     if wants_json():
         _print_json(error, commands)
     else:
-        report(error)
+        is_below_plan = plan.answers and sys.stdout.isatty() and sys.stderr.isatty()
+        report(LedgerError(error.code, next_step=error.next_step) if is_below_plan else error)
         click.echo("\n".join(_command_lines(commands)), err=True)
     click.get_current_context().exit(1)
 
@@ -101,30 +99,17 @@ def can_read_again(files: Sequence[str]) -> bool:
     return all(it != "-" and (os.path.isfile(it) or os.path.isdir(it)) for it in files)  # noqa: PTH112, PTH113
 
 
-def _about_refusals(
-    plan: ImportPlan, files: Sequence[str], options: Options
-) -> Sequence[FileAnswer | None]:
-    if plan.skip_refused or not plan.refusals:
-        return [None]
-    shared = set.intersection(*({*advised_options(each.cause)} for each in plan.refusals))
-    answers = [_CREATE_MISSING] if "create_missing" in shared else []
-    # In another file, the same word may be a value.
-    if "gap" in shared and len(files) == 1 and can_read_again(files):
-        with suppress(LedgerError):
-            questions = try_reading(partial(read_source, files[0]), options).questions
-            answers += [it for each in questions for it in each.answers if "gap" in it.options]
-    return [*answers, SKIP_REFUSED]
-
-
-def _about_conflicts(plan: ImportPlan) -> Sequence[FileAnswer | None]:
-    if plan.on_conflict != "stop" or not plan.conflicts:
-        return [None]
-    advice = [advised_options(each.cause) for each in plan.conflicts]
-    if all(each == ["correct"] for each in advice):
-        return [SKIP_CONFLICTS, _CORRECT]
-    if all("series_column" in each for each in advice):
-        return [KEEP_BOTH, DROP_BOTH]
-    return [SKIP_CONFLICTS]
+def _fits(answer: FileAnswer, files: Sequence[str], options: Options) -> bool:
+    """Returns whether all files of a command can be read with an answer."""
+    if "gap" in answer.options and files[1:]:  # in another file, the same word may be a value
+        return False
+    if can_read_again(files) and answer.options.keys() & TABLE_OPTIONS - {"gap", "label"}:
+        try:
+            for each in files:
+                try_reading(partial(read_source, each), answer.added_to(options))
+        except LedgerError:
+            return False
+    return True
 
 
 def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> list[list[int]]:
@@ -181,7 +166,7 @@ def _question_lines(inquiry: Inquiry) -> Iterator[str]:
     file = ""
     if inquiry.first_rows:
         file = inquiry.first_rows.file
-        yield from (*row_lines(inquiry.first_rows), "")
+        yield from (*row_lines(inquiry.first_rows, inquiry.questions), "")
     for number, question in enumerate(inquiry.questions, 1):
         yield printable(f"{number}. {question.text if question.file == file else question}")
         file = question.file
@@ -191,10 +176,11 @@ def _question_lines(inquiry: Inquiry) -> Iterator[str]:
                 yield f"   - {printable(each.label)}: {answer_words(each)}"
 
 
-def row_lines(first: FirstRows) -> Iterator[str]:
+def row_lines(first: FirstRows, questions: Sequence[FileQuestion]) -> Iterator[str]:
     """Yields a title and the rows, aligned, with their lines' numbers, as wide as the terminal."""
     columns = f" has {first.width:,} columns, and" if first.width > 1 else ""
-    yield printable(f"{first.file}{columns} begins:")
+    is_start = first.header or not first.rows or first.rows[0][0] == 1
+    yield printable(f"{first.file}{columns} {'begins' if is_start else 'has these lines'}:")
     rows = [[f"{line:>4}", *cells] for line, cells in first.rows]
     if first.header:
         rows.insert(0, ["line", *(it or f"({i})" for i, it in enumerate(first.header, 1))])
@@ -202,8 +188,16 @@ def row_lines(first: FirstRows) -> Iterator[str]:
     widths = [max(map(cell_len, each)) for each in zip_longest(*rows, fillvalue="")]
     if first.width > 1 and sum(widths) + 3 * len(widths) > room:
         widths = [min(each, _CELL_WIDTH_MAX) for each in widths]
+    shown = [*range(len(widths))]
+    asked = {0, 1, *(index + 1 for index in first.columns_in(questions))}
+    for index in reversed(range(max(asked))):  # make room for the columns that are asked about
+        if index not in asked and sum(widths[i] + 3 for i in shown if i <= max(asked)) > room - 3:
+            widths[index] = 0
+            shown = [i for i in shown if i != index + 1 or widths[i]]
     for row in rows:
-        yield _fitted(("  " + " | ".join(map(_fitted, row, widths))).rstrip(), room).rstrip()
+        cells = (_fitted(row[i], widths[i]) if widths[i] else "" for i in shown if i < len(row))
+        line = ("  " + " | ".join(cells)).replace("|  |", "|..|")
+        yield _fitted(line.rstrip(), room).rstrip()
 
 
 def _fitted(text: str, width: int) -> str:

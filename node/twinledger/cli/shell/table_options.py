@@ -14,7 +14,7 @@ from twinledger.exchange.tables.mapping import REPEATABLE, TableMapping
 _HELP: Final = {
     "sheet": ("NAME", "The sheet of a spreadsheet."),
     "table": ("NAME", "Read only this file of a zip, tar or folder; * is any text. Repeatable."),
-    "combine": ("HOW", "Series of one name in several tables of a package: apart or join."),
+    "combine": ("HOW", "Series of one name from several tables or sensors: apart or join."),
     "encoding": ("NAME", "The encoding of a CSV file, such as cp1250."),
     "separator": ("CHAR", "What separates the cells, such as ';' or tab."),
     "decimal": ("CHAR", "The decimal mark: point or comma."),

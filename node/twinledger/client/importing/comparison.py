@@ -1,7 +1,7 @@
 """The shared state and the planned writes of comparing twins, relationships and samples."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from copy import deepcopy
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
@@ -10,8 +10,8 @@ from twinledger.client.importing.accounts import Accounts
 from twinledger.client.importing.corrections import PlannedCorrections
 from twinledger.client.importing.findings import Problems
 from twinledger.client.importing.lookups import ModelLibrary
-from twinledger.client.importing.naming import is_defined, renames
-from twinledger.client.importing.plan import OnConflict
+from twinledger.client.importing.naming import is_defined, rename_advice, renames
+from twinledger.client.importing.plan import TWO_VALUES, OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
@@ -28,8 +28,9 @@ from twinledger.exchange.records import (
     advising,
     code_of,
 )
-from twinledger.exchange.tables.table import argument
-from twinledger.inputs.findings import Finding
+from twinledger.exchange.tables.asking.remedies import Remedies
+from twinledger.exchange.tables.table import argument, listed
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
 from twinledger.inputs.positions import check_positions
@@ -39,6 +40,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.untrusted import first_few
 from twinledger.twins.models.describing import Part, part_at
 
 _UNIT_NOTES_MAX: Final = 10
@@ -131,6 +133,9 @@ class Comparison:
         self.warnings: list[Finding] = []
         self.refusals: Problems = Problems(staging.refusals.grouped())
         self.conflicts: Problems = Problems()
+        self.remedies: Remedies = deepcopy(staging.remedies)
+        self._dropped_units: dict[str, str] = {}
+        self._assumed_units: dict[str, str] = {}
         self._listed_conflicts = 0
         self._unit_paths: dict[tuple[str, str], set[str]] = {}
         staging.spool.forget_comparison()
@@ -160,7 +165,8 @@ class Comparison:
             headers = tuple(map(self.staging.naming.header, values))
             if not (options := self.renames(model, slot, headers, path.removesuffix(name))):
                 raise
-            detail = f"{error.detail}; add {' '.join(options.values())}"
+            detail = f"{error.detail}; {rename_advice(options.values())}"
+            self.remedies.offer(detail, "rename", options.values())
             raise LedgerError(error.code, detail, fields={"options": "rename"}) from None
 
     def _fitted(
@@ -201,8 +207,11 @@ class Comparison:
         """Has the plan say what becomes of a stated unit, for the first paths that have it."""
         unit = unit_under(path, unit)
         paths = self._unit_paths.setdefault((unit, model_unit), set())
-        # Units that no model has are many, and must not hide the conversions.
-        if path in paths or (not model_unit and len(self.notes) >= _UNIT_NOTES_MAX):
+        if path in paths:
+            return
+        if not model_unit:
+            if path not in self._dropped_units and (note := unit_note(unit, "")):
+                self._dropped_units[path] = note
             return
         limit = _TEMPERATURE_NOTES_MAX if is_temperature(model_unit) else _UNIT_NOTES_MAX
         if len(paths) <= limit:
@@ -211,12 +220,34 @@ class Comparison:
                 name = path_name(path) if len(paths) <= limit else "all else in this unit"
                 self.notes.append(f"{name} {note}")
 
+    def assume_unit(self, path: str, model_unit: str) -> None:
+        """Has the plan say that numbers without a unit are taken to be in their model's."""
+        self._assumed_units[path] = model_unit
+
+    def unit_notes(self) -> Iterator[str]:
+        """Yields a line for all units that only the files have, and one for the reverse."""
+        if dropped := self._dropped_units:
+            note, *others = dropped.values()
+            many = "are stored as written, without their units: no model gives them any"
+            yield f"{first_few([*map(path_name, dropped)], 3)} {many if others else note}"
+        if assumed := [f"{path_name(key)} in {it}" for key, it in self._assumed_units.items()]:
+            text = f"no unit was found in the file, so the model's is assumed: {listed(assumed)}"
+            yield advising(f"{text}; --unit COL=UNIT states another", "unit", weight=Weight.NOTE)
+
+    def contradiction(self, position: Position, path: str, detail: str) -> bool:
+        """Does what `conflict` does, for a property to which two rows give different values."""
+        self.remedies.offer(TWO_VALUES, "column", [self.staging.naming.header(path)])
+        return self.conflict(position, TWO_VALUES, detail)
+
     def with_label_advice(self, cause: str, twin_id: str) -> str:
         """Adds the way out to the cause of a refusal by a model that the file may not mean."""
         if twin_id not in self.types:
             return cause
         options = " ".join([*advised_options(cause), "label"])
-        return advising(f"{cause}; {label_advice(self.types[twin_id])}", options, code_of(cause))
+        whole = advising(f"{cause}; {label_advice(self.types[twin_id])}", options, code_of(cause))
+        self.remedies.offer(whole, "rename", self.remedies.values(cause, "rename"))
+        self.remedies.offer(whole, "label", [self.types[twin_id]])
+        return whole
 
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""

@@ -1,54 +1,49 @@
 """The lines of a plan by which its user checks the names, units and first values of the series."""
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 
-from twinledger.exchange.records import Note, SampleRun
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.staging import StagedSeries
+from twinledger.exchange.records import SampleRun
 from twinledger.exchange.tables.cells import value_label
+from twinledger.inputs.fitting import Slot
+from twinledger.inputs.units import quoted_unit
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import printable
 
-_SERIES_MAX: Final = 8
-_VALUES: Final = 3
+
+def first_samples(comparison: Comparison) -> Iterator[str]:
+    """Yields a table, unless the plan's example of a row says as much."""
+    staging = comparison.staging
+    if [each.unit for each in staging.first_runs.values()] in ([], [""]):
+        return
+    is_one_twin = len({twin_id for twin_id, _ in staging.first_runs}) == 1
+    rows = [("SERIES", "UNIT", "FIRST VALUES", "FIRST TIME")]
+    for key, run in staging.first_runs.items():
+        series, time = staging.series[key], Timestamp(run.times_us[0]).isoformat()
+        name = printable(path_name(series.path) if is_one_twin else str(series), 70)
+        unit = quoted_unit(run.unit)[1:-1]
+        unit = unit[1:-1] if unit[:1] + unit[-1:] in ("()", "[]", "{}") else unit
+        rows.append((name, unit or "-", _labels(run.values), time))
+        rows += _converted(comparison, series, run)
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    yield from ("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    if more := len(staging.series) - len(staging.first_runs):
+        yield f"  and {more:,} more series"
 
 
-class FirstSamples:
-    """Keeps the beginning of the first few series that tables have."""
+def _converted(
+    comparison: Comparison, series: StagedSeries, run: SampleRun
+) -> Iterator[tuple[str, str, str, str]]:
+    if series.twin_id in comparison.models and (model := comparison.model_of(series.twin_id)):
+        with suppress(LedgerError):  # the plan refuses these samples
+            values = [model.fit(Slot.SERIES, series.path, it, unit=run.unit) for it in run.values]
+            if values != run.values and (unit := model.unit_of(Slot.SERIES, series.path)):
+                yield "  stored as", unit, _labels(values), ""
 
-    def __init__(self) -> None:
-        self._series: dict[tuple[str, str], tuple[str, str, str]] = {}
-        self._has_more = False
 
-    def add(self, run: SampleRun) -> None:
-        """Takes in some samples."""
-        if run.is_from_ledger or not run.values or (run.twin, run.series) in self._series:
-            return
-        if len(self._series) == _SERIES_MAX:
-            self._has_more = True
-            return
-        try:
-            time = Timestamp(run.times_us[0]).isoformat()
-        except (LedgerError, OverflowError, ValueError):  # the plan refuses this sample
-            return
-        values = ", ".join(value_label(each, 20) for each in run.values[:_VALUES])
-        self._series[run.twin, run.series] = (
-            printable(run.unit.strip("[]"), 20) or "-",
-            time,
-            values,
-        )
-
-    def notes(self) -> Iterator[Note]:
-        """Yields a table, unless the plan's example of a row says as much."""
-        if [unit for unit, _, _ in self._series.values()] in ([], ["-"]):
-            return
-        is_one_twin = len({twin for twin, _ in self._series}) == 1
-        rows = [("SERIES", "UNIT", "FIRST TIME", "FIRST VALUES")] + [
-            (printable(series if is_one_twin else f"{series} of {twin}", 50), *cells)
-            for (twin, series), cells in self._series.items()
-        ]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        for row in rows:
-            yield Note("  " + "  ".join(map(str.ljust, row, widths)).rstrip())
-        if self._has_more:
-            yield Note("  and further series")
+def _labels(values: Iterable[object]) -> str:
+    return ", ".join(value_label(each, 20) for each in values)

@@ -79,7 +79,7 @@ def is_defined(model: ResolvedModel, slot: Slot, path: str) -> bool:
 def renames(
     model: ResolvedModel, slot: Slot, headers: Iterable[str], above: str = ""
 ) -> dict[str, str]:
-    """Returns by header the option that gives it its model's name, unless two would get that.
+    """Returns by header the --rename that gives it its model's name, unless two would get that.
 
     A header may differ in case, in spaces, and by a unit at its end. `above` begins all paths.
     """
@@ -92,10 +92,15 @@ def renames(
         if name := next((it for it in guesses if is_defined(model, slot, above + it)), None):
             by_name.setdefault(name, []).append(header)
     return {
-        header: f"--rename {shells.quoted(f'{header}={name}')}"
+        header: f"{header}={name}"
         for name, (header, *others) in by_name.items()
         if header != name and not others
     }
+
+
+def rename_advice(values: Iterable[str]) -> str:
+    """Returns the advice to add some of what `renames` returns."""
+    return " ".join(["add", *(f"--rename {shells.quoted(each)}" for each in values)])
 
 
 def _letters(name: str) -> str:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.plans.rehearsing.tally import refusal
 from twinledger.client.records.rules import RuleFirings
+from twinledger.exchange.questions import FileAnswer
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -34,12 +35,18 @@ TWO_VALUES: Final = Finding(
     Weight.STOP,
     options="id sum",
 )
-_SETTLE_INSIDE: Final = (
-    "Rows of the import contradict each other. Import files of different things one by one, check"
-    " that the zone is right and that no column of the time or the name is left out, or correct"
-    " the rows. Only if one sensor took both readings, --on-conflict write records both."
-    " Nothing was recorded."
-)
+_STEPS: Final[Mapping[str, str]] = {
+    TWO_READINGS: (
+        "Rows of the import contradict each other. Import files of different things one by one,"
+        " check that the zone is right and that no column of the time or the name is left out, or"
+        " correct the rows. Only if one sensor took both readings, --on-conflict write records"
+        " both. Nothing was recorded."
+    ),
+    TWO_VALUES: (
+        "Rows of the import contradict each other. Correct them, or choose what counts."
+        " Nothing was recorded."
+    ),
+}
 
 
 class OnConflict(StrEnum):
@@ -219,6 +226,7 @@ class ImportPlan:
         merged: The repeats, which become one with an earlier row.
         left_out: The rows that are left out and stop nothing, such as footers.
         shortened: The names that do not fit, and what the ledger calls each.
+        answers: The ways past its refusals and conflicts, first those that keep the most data.
     """
 
     notes: tuple[str, ...]
@@ -241,6 +249,7 @@ class ImportPlan:
     merged: tuple[ImportLines, ...] = ()
     left_out: tuple[ImportLines, ...] = ()
     shortened: Mapping[str, str] = field(default_factory=dict)
+    answers: tuple[FileAnswer, ...] = ()
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.
@@ -252,10 +261,11 @@ class ImportPlan:
         if self._work is not None and self._work.comparison.denial:
             raise LedgerError(Code.NAMESPACE_DENIED, self._work.comparison.denial)
         if self.refusals and not self.skip_refused:
-            raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals))
+            can_skip = any("skip_refused" in each.options for each in self.answers)
+            step = "" if can_skip else "Correct the file or the options. Nothing was recorded."
+            raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals), next_step=step)
         if self.conflicts and self.on_conflict is OnConflict.STOP:
-            is_inside = any(each.cause in (TWO_READINGS, TWO_VALUES) for each in self.conflicts)
-            step = _SETTLE_INSIDE if is_inside else ""
+            step = next((_STEPS[it.cause] for it in self.conflicts if it.cause in _STEPS), "")
             raise LedgerError(Code.IMPORT_CONFLICT, _summary(self.conflicts), next_step=step)
         if not self.allow_commands and (error := refusal(self.firings)):
             raise error
@@ -283,17 +293,18 @@ class ImportPlan:
             yield f"  read {count}" if is_all_data else f"  read {count} = {account}"
 
     def _lines(self) -> Iterator[str]:
-        yield from self.notes
+        named = ""
+        for note in self.notes:  # a file's folder is named only once
+            file, is_of_file, rest = note.partition(": ")
+            yield f"{Path(file).name}: {rest}" if is_of_file and file == named else note
+            named = file if is_of_file else named
         yield from self._reading_lines()
         for kind, nouns in _NOUNS.items():
             new, present = getattr(self.new, kind), getattr(self.present, kind)
-            if kind == "samples" and (new or present or self.gaps or self.series):
-                line = f"  new {plural(new, 'sample')} in {self.series:,} series"
-                line += f"    there already {present:,}    gaps left out {self.gaps:,}"
-                line += f"    repeats left out {self.repeats:,}" if self.repeats else ""
-                yield f"{line}    conflicts {sum(each.count for each in self.conflicts):,}"
-            elif kind != "corrections" and (new or present):
-                yield f"  new {plural(new, *nouns)}    there already {present:,}"
+            if kind != "corrections" and (new or present):
+                series = f" in {self.series:,} series" if kind == "samples" and new else ""
+                known = f", there already {present:,}" if present else ""
+                yield f"  new {plural(new, *nouns)}{series}{known}"
         if count := self.new.corrections:
             yield f"{plural(count, 'sample')} to correct; the old values stay on the ledger:"
             yield from (f"  {each}" for each in self.corrections)
@@ -303,7 +314,8 @@ class ImportPlan:
         yield from _section("Left out:", self.left_out)
         if self.losses:
             yield "Not imported:"
-            yield from (f"  {what}: {count:,}" for what, count in self.losses.items())
+            for what, count in self.losses.items():
+                yield f"  {count:,} x {what}" if ": " in what else f"  {what}: {count:,}"
         yield from _section(_CONFLICT_HEADINGS[self.on_conflict], self.conflicts)
         yield from _section("Refused:", self.refusals)
         yield from (f"Warning: {each}" for each in self.warnings)

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import Final, TypeVar
@@ -17,6 +17,7 @@ from twinledger.client.delivery.loads import Batch
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.findings import cause_of
+from twinledger.client.importing.first_samples import first_samples
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
 from twinledger.client.importing.plan import (
     Choices,
@@ -33,6 +34,7 @@ from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
+from twinledger.client.importing.ways_on import ways_on
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.labels import label_warning
@@ -67,7 +69,7 @@ _TURN: Final = 100
 """After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
-_UNTYPED: Final = "a free label cannot be added later, so import a register of their types first"
+_UNTYPED: Final = " (for a type such as Pump, add --model now)"
 _RULE_ON_ROUTE: Final = (
     "a rule rejects a migrated twin, which has no properties until it has its present model;"
     " disable the rule (docs/rules.md), import, and accept it again"
@@ -160,8 +162,13 @@ class Planner:
         accounts.add(Item.READINGS, Fate.NEW, comparison.new["samples"])
         accounts.add(Item.READINGS, Fate.PRESENT, comparison.present["samples"])
         accounts.add(Item.READINGS, Fate.CORRECTIONS, comparison.corrections.count)
-        return ImportPlan(
-            notes=(*staging.notes, *comparison.notes),
+        plan = ImportPlan(
+            notes=(
+                *staging.notes,
+                *first_samples(comparison),
+                *comparison.notes,
+                *comparison.unit_notes(),
+            ),
             new=ImportCounts(**comparison.new, corrections=comparison.corrections.count),
             present=ImportCounts(**comparison.present),
             series=comparison.series_count,
@@ -181,6 +188,7 @@ class Planner:
             left_out=accounts.listed(Fate.LEFT_OUT),
             shortened=dict(staging.naming.shortened),
         )
+        return replace(plan, answers=ways_on(plan, comparison.remedies))
 
     async def _compare(
         self, progress: ProgressCallback | None
@@ -285,9 +293,9 @@ class Planner:
                 implied.setdefault(twin_id, [entry])
         if implied:
             listed = some([*map(twin_name, implied)])
-            comparison.notes.append(f"not in the ledger yet, and created empty: {listed}")
-        if not all(entry.model for (entry,) in implied.values()):
-            comparison.notes.append(_UNTYPED)
+            is_untyped = not model and any(twin_id in implied for twin_id, _ in staging.series)
+            hint = _UNTYPED if is_untyped else ""
+            comparison.notes.append(f"not in the ledger yet, and created empty: {listed}{hint}")
         return implied
 
     async def _model_ids(

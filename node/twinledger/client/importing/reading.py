@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 from functools import partial
 
-from twinledger.client.importing.first_samples import FirstSamples
 from twinledger.client.importing.staging import Staging
 from twinledger.exchange.questions import ambiguity
-from twinledger.exchange.records import Record, SampleRun
+from twinledger.exchange.records import Record
 from twinledger.exchange.sources import OpenSource, opened_source
 from twinledger.exchange.tables.asking.inquiries import Reader, inquire
+from twinledger.exchange.tables.asking.sensor_names import SensorNames
 from twinledger.exchange.tables.mapping import Options, SourceWithOptions, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -24,26 +24,24 @@ def read_sources(
         LedgerError: as `read_source`. FILE_AMBIGUOUS has the questions about all sources.
     """
     with ExitStack() as copies:
-        readers, first_samples = list[tuple[Reader, Options]](), FirstSamples()
+        readers, sensors = list[tuple[Reader, Options]](), SensorNames()
         for each in sources:
             source, own = each if isinstance(each, SourceWithOptions) else (each, options)
             opened = copies.enter_context(opened_source(source))
-            readers.append((partial(_until, is_cancelled, opened), own))
+            readers.append((partial(sensors.checked, partial(_until, is_cancelled, opened)), own))
         for read, own in readers:
             try:
                 for record in read(TableMapping.among(own).of_files()):
-                    if type(record) is SampleRun:
-                        first_samples.add(record)
                     staging.add(record)
             except LedgerError as error:
                 if error.code is not Code.FILE_AMBIGUOUS:
                     raise
                 inquiries = [inquire(*it, error if it[0] is read else None) for it in readers]
+                if sensors.differ and readers[1:]:  # now the first file knows of the later ones
+                    inquiries = [inquire(*each) for each in readers]
                 whole = ambiguity([it for each in inquiries for it in each.questions])
                 whole.inquiries = inquiries
                 raise whole from None
-    for note in first_samples.notes():
-        staging.add(note)
 
 
 def _until(

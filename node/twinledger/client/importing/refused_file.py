@@ -31,7 +31,7 @@ def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:
         with path.open("w", encoding="utf-8-sig", errors="backslashreplace", newline="") as file:
             writer = csv.writer(file)
             writer.writerow(_HEADER)
-            for (name, line), cause, detail, cells in refusals:
+            for (name, line), cause, detail, cells, *_ in refusals:
                 # After a semicolon, an option's dashes would count as a formula.
                 words = [each.replace("; --", ": --") for each in (cause, detail)]
                 writer.writerow(map(_as_text, (name, str(line or ""), *words, *cells)))

@@ -9,6 +9,7 @@ from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.findings import (
     TWIN_REFUSED,
     cause_and_detail,
+    cause_of,
     value_text,
 )
 from twinledger.client.importing.lookups import whole
@@ -19,6 +20,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Fate, Item, Position, advising
+from twinledger.exchange.tables.quantities import is_quantity
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
@@ -123,7 +125,10 @@ class RelationshipComparison:
                     detail += f", the second in {entry.position}"
                     if entry.is_from_table and type(value) in (int, float):
                         detail += "; --sum COL adds up a quantity"
-                    raise LedgerError(Code.BAD_VALUE, detail)
+                    error = LedgerError(Code.BAD_VALUE, detail)
+                    if entry.is_from_table and is_quantity(name):
+                        comparison.remedies.offer(cause_of(error), "sum", [name])
+                    raise error
         return values
 
     def _write(self, key: _Key, properties: dict[str, Any], position: Position) -> Write:

@@ -20,6 +20,7 @@ from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.naming import rename_advice
 from twinledger.client.importing.plan import TWO_READINGS, OnConflict
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
@@ -115,9 +116,11 @@ class SampleComparison:
             return
         before = comparison.new["samples"]
         model = comparison.model_of(series.twin_id)
+        model_unit = model.unit_of(Slot.SERIES, series.path) if model else ""
         for unit in series.units:
-            model_unit = model.unit_of(Slot.SERIES, series.path) if model else ""
             comparison.note_unit(series.path, unit, model_unit)
+        if model_unit and series.lacks_unit:
+            comparison.assume_unit(series.path, model_unit)
         as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
         as_written &= series.twin_id not in comparison.staging.routes
         for window in _windows(spool.staged(series.number, str(series), as_written=as_written)):
@@ -172,6 +175,8 @@ class SampleComparison:
             return ""
         stated = " and ".join(map(quoted_unit, [*units.values()][:2]))
         text = f"one series is in {stated}; --convert COL=UNIT converts all to one unit"
+        header = self._comparison.staging.naming.header(series.path)
+        self._comparison.remedies.offer(text, "convert", [f"{header}={next(iter(units))}"])
         return advising(text, "convert", Code.UNIT_MISMATCH)
 
     def _undefined(self, series: StagedSeries, model: ResolvedModel, error: LedgerError) -> str:
@@ -179,8 +184,10 @@ class SampleComparison:
         header = self._comparison.staging.naming.header(series.path)
         options = self._comparison.renames(model, Slot.SERIES, self._headers[series.twin_id])
         advice = "--rename COL=NAME renames a column, and --ignore leaves it out"
-        advice = f"add {options[header]}" if header in options else advice
+        own = [options[header]] if header in options else []
+        advice = rename_advice(own) if own else advice
         cause = advising(f"{error.detail}; {advice}", "rename ignore", error.code)
+        self._comparison.remedies.offer(cause, "rename", own)
         return self._comparison.with_label_advice(cause, series.twin_id)
 
     @cached_property

@@ -35,7 +35,9 @@ from twinledger.exchange.records import (
     TwinEntry,
     advising,
 )
+from twinledger.exchange.tables.asking.remedies import Remedies
 from twinledger.inputs.findings import Finding, Weight
+from twinledger.inputs.headers import is_mere_word
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS
 from twinledger.ledger import escapes
@@ -46,6 +48,8 @@ from twinledger.ledger.values import from_wire
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _NOTES_MAX: Final = 40
+_FIRST_RUNS_MAX: Final = 8
+_FIRST_VALUES: Final = 3
 _UNITS_MAX: Final = 100
 _LOSSES_MAX: Final = 100
 _FUTURE: Final = Finding(
@@ -63,6 +67,7 @@ class StagedSeries:
     position: Position
     is_from_ledger: bool = False
     units: tuple[str, ...] = ()
+    lacks_unit: bool = False
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -85,6 +90,7 @@ class Staging:
         files: The names of the files with samples; an `Hour` has their numbers.
         units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
+        first_runs: The beginning of the first few series that tables have.
     """
 
     def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
@@ -112,6 +118,8 @@ class Staging:
         self.notes: dict[str, None] = {}
         self.losses: Counter[str] = Counter()
         self.refusals: Problems = Problems()
+        self.remedies: Remedies = Remedies()
+        self.first_runs: dict[tuple[str, str], SampleRun] = {}
 
     @property
     def item_count(self) -> int:
@@ -179,6 +187,7 @@ class Staging:
 
     def _refuse(self, refusal: Refusal, count: int = 1) -> None:
         self.refusals.add(refusal.position, refusal.cause, refusal.detail, count)
+        self.remedies.add(refusal)
         self.spool.add_refusal(refusal, is_of_file=True)
 
     def _add_twin(self, entry: TwinEntry) -> None:
@@ -238,8 +247,10 @@ class Staging:
             return
         if not (are_plain(run.times_us, run.values) and max(run.times_us) <= self._latest_us):
             run = self._valid_part(run)
-        if not run.lines:
-            return
+        if run.lines:
+            self._stage(key, run)
+
+    def _stage(self, key: tuple[str, str], run: SampleRun) -> None:
         if key not in self.series:
             position = Position(run.file, run.lines[0])
             self.series[key] = StagedSeries(len(self.series), *key, position)
@@ -253,6 +264,10 @@ class Staging:
             if len(series.units) > _UNITS_MAX:
                 raise LedgerError(Code.FILE_TOO_LARGE, f"{series} has over {_UNITS_MAX} units")
         series.is_from_ledger |= run.is_from_ledger
+        if not run.is_from_ledger:
+            series.lacks_unit |= not run.unit or is_mere_word(run.unit)
+            if key not in self.first_runs and len(self.first_runs) < _FIRST_RUNS_MAX:
+                self.first_runs[key] = _part(run, [*range(len(run.lines))[:_FIRST_VALUES]])
         self.sample_count += len(run.lines)
         self.spool.stage(series.number, _by_hour(run, file))
 

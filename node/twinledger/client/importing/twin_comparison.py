@@ -7,7 +7,6 @@ from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
-from twinledger.client.importing.plan import TWO_VALUES
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
@@ -223,7 +222,7 @@ class TwinComparison:
                 if key in values and identity(values[key]) != identity(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
                     detail = f"{_subject(twin_id, key)} is {both}"
-                    if not self._comparison.conflict(entry.position, TWO_VALUES, detail):
+                    if not self._comparison.contradiction(entry.position, key[1], detail):
                         left_out.add(key)
                 values[key] = value
         for key in left_out:

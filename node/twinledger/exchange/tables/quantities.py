@@ -4,22 +4,34 @@ Such rows become one. In a parts list, twice four bolts must not quietly become 
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry
+from twinledger.exchange.tables.cells import Kind, kind_of, written
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, folded, quoted
+from twinledger.exchange.tables.table import Table, first_block, folded, quoted
 from twinledger.ledger.errors import Code, LedgerError
 
 _QUANTITY: Final = re.compile(
     r"\b(qn?ty|quantit(y|ies|é|à)|pcs|pieces|qté|cantidad|quantidade|ilość|množství)\b"
     r"|^(count|amount|menge|anzahl|stück(zahl)?|stk|aantal|antal|počet|adet|数量)\.?( ?[\[(].*)?$"
 )
+_OF_PARTS_LISTS: Final = re.compile(
+    r"qn?t[yé]|[qc]u?anti|pcs|pieces|menge|stück|stk|ilość|množství|数量|\b(has ?)?part|component"
+    r"|assembl|\bbom\b|parent|material|arti[ck]|\bitem|teil|baugruppe|komponente|onderdeel"
+)
+_UNIT: Final = re.compile(r".*\b(b?uom|u/?m|un|unit( of measure)?|unité|unidad|b?me|\w*einheit)\.?")
+_MEASURES: Final = frozenset({"mm", "cm", "m", "g", "kg", "ml", "l", "ft", "lb", "pcs", "ea"})
 _Key: TypeAlias = tuple[tuple[str, ...], str]
 """A twin's name or a relationship's three, and the name of a property."""
+
+
+def is_quantity(header: str) -> bool:
+    """Returns whether a column is called like one that counts or measures parts."""
+    return bool(_QUANTITY.search(folded(header)))
 
 
 def summed_columns(table: Table, mapping: TableMapping) -> list[int]:
@@ -31,18 +43,27 @@ class Quantities:
     """The quantities among the properties of one table."""
 
     def __init__(
-        self, table: Table, mapping: TableMapping, names: Mapping[int, str], doubts: Doubts
+        self,
+        table: Table,
+        mapping: TableMapping,
+        names: Mapping[int, str],
+        doubts: Doubts,
+        relations: Sequence[tuple[str, int]] = (),
     ) -> None:
-        """`names` has the property of each column."""
+        """`names` has the property of each column, and `relations` the columns of targets."""
         self._table, self._doubts = table, doubts
         columns = summed_columns(table, mapping)
         self._adds = bool(columns)
         if not mapping.sum:
-            columns = [it for it in names if _QUANTITY.search(folded(table.header[it]))]
+            columns = [it for it in names if is_quantity(table.header[it])]
         if others := [each for each in columns if each not in names]:
             detail = f"{table.name}: --sum names {table.labels(others)}, which is not imported"
             raise LedgerError(Code.BAD_REQUEST, detail)
         self._columns = {names[each]: each for each in columns}
+        words = map(folded, (*table.header, *(name for name, _ in relations)))
+        is_parts_list = any(map(_OF_PARTS_LISTS.search, words))
+        # Any other register repeats a twin's row only to name a further target.
+        self._targets = [] if is_parts_list else [each for _, each in relations]
 
     def settled(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
         """Returns the records that `read` yields. With --sum, each has the total of its rows."""
@@ -52,13 +73,34 @@ class Quantities:
 
     def _watched(self, records: Iterator[Record]) -> Iterator[Record]:
         """Asks about equal quantities. Different ones are a conflict, so they cannot vanish."""
-        lines: dict[tuple[_Key, float], int] = {}
+        lines: dict[tuple[_Key, float, str], int] = {}
+        targets_in = self._cells_by_line(self._targets)
         for record in records:
             for key, value, line in self._in(record, len(lines)):
                 is_number = type(value) in (int, float) and value
-                if is_number and (first := lines.setdefault((key, value), line)) != line:
+                row = key, value, targets_in(line)
+                if is_number and (first := lines.setdefault(row, line)) != line:
                     self._ask(key, first, line)
             yield record
+
+    def _cells_by_line(self, columns: Sequence[int]) -> Callable[[int], str]:
+        """Returns a function that gives some cells of a row as one text."""
+        texts: dict[int, str] = {}
+        for block in self._table.blocks() if columns else ():
+            self._check_size(len(texts))
+            for line, *cells in zip(block.lines, *(block.columns[i] for i in columns), strict=True):
+                texts[line] = " ".join(map(written, cells))
+        return lambda line: texts.get(line, "")
+
+    def _unit_columns(self) -> list[int]:
+        summed, cells = self._columns.values(), first_block(self._table).columns
+        return [
+            index
+            for index, header in enumerate(self._table.header)
+            if _UNIT.fullmatch(folded(header))
+            or (index - 1 in summed and any(written(it) in _MEASURES for it in cells[index]))
+            if any(it and kind_of(it) is Kind.WORD for it in cells[index])
+        ]
 
     def _ask(self, key: _Key, first: int, line: int) -> None:
         table, columns = self._table, self._columns.values()
@@ -78,8 +120,13 @@ class Quantities:
     def _with_totals(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
         totals: dict[_Key, Any] = {}
         repeated = set[_Key]()
+        units, unit_in = dict[_Key, str](), self._cells_by_line(self._unit_columns())
         for record in read():
             for key, value, line in self._in(record, len(totals)):
+                if units.setdefault(key, unit := unit_in(line)).lower() != unit.lower():
+                    both = f"{quoted(units[key])} and {quoted(unit)}"
+                    detail = f"line {line}: --sum cannot add {both}; give these rows one unit"
+                    raise LedgerError(Code.BAD_REQUEST, f"{self._table.name}, {detail}")
                 if key in totals:
                     repeated.add(key)
                 totals[key] = self._sum(totals[key], value, line) if key in totals else value
@@ -99,11 +146,14 @@ class Quantities:
         exact = Decimal(repr(total)) + Decimal(repr(value))
         return int(exact) if type(total) is type(value) is int else float(exact)
 
-    def _in(self, record: Record, held: int) -> list[tuple[_Key, Any, int]]:
-        """Returns a record's quantities with their line. The caller has `held` in memory."""
+    def _check_size(self, held: int) -> None:
         if held > ENTRIES_MAX * len(self._columns):
             detail = f"{self._table.name} has more than {ENTRIES_MAX:,} twins or relationships"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _in(self, record: Record, held: int) -> list[tuple[_Key, Any, int]]:
+        """Returns a record's quantities with their line. The caller has `held` in memory."""
+        self._check_size(held)
         names: tuple[str, ...]
         if isinstance(record, TwinEntry):
             names, values = (record.id,), record.reported

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -9,6 +10,7 @@ from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
+from twinledger.exchange.tables.asking.untimed import asking_for_names
 from twinledger.exchange.tables.exported import (
     DESCRIBED_COLUMNS,
     exported_relationships,
@@ -43,10 +45,11 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     Raises:
         LedgerError: FILE_AMBIGUOUS, FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option.
     """
-    with showing_lines(path, name):
-        table = open_table(path, name, mapping)
-    with showing_rows(table):
-        yield from _records(table, mapping)
+    opened = partial(open_table, path, name)
+    with asking_for_names(opened, mapping), showing_lines(path, name):
+        table = opened(mapping)
+        with showing_rows(table):
+            yield from _records(table, mapping)
 
 
 def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[Record]:

@@ -122,7 +122,7 @@ class RegisterReader:
         names = columns.take_rest(columns.take_chosen())
         columns.check_names(names)
         self._properties = _PropertyColumns(table, mapping, names, doubts, self._blocks_of_twins)
-        self._quantities = Quantities(table, mapping, names, doubts)
+        self._quantities = Quantities(table, mapping, names, doubts, self._relations)
 
     def records(self) -> Iterator[Record]:
         """Yields the twins and their relationships, and then the notes on how they were read."""
@@ -187,7 +187,8 @@ class RegisterReader:
         model = "" if self._model is None else self._names.one(cells[self._model])
         model, units = model or self._mapping.model or "", self._properties.units
         for index, cause in faults.items():
-            yield table.refusal(row, cause, f"{quoted(cells[index])} in {table.label(index)}")
+            refusal = table.refusal(row, cause, f"{quoted(cells[index])} in {table.label(index)}")
+            yield refusal._replace(cell=written(cells[index]), column=table.reference(index))
             if self._model not in faults:
                 yield RefusedTwin(TwinEntry(position, twin, model, is_from_table=True))
             return

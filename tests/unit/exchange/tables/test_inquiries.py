@@ -7,9 +7,12 @@ from functools import partial
 import pytest
 
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.questions import Doubts, FileAnswer, FileQuestion, ambiguity
+from twinledger.exchange.questions import Doubts, FileAnswer, together
+from twinledger.exchange.records import SampleRun
 from twinledger.exchange.sources import opened_source, read_source
 from twinledger.exchange.tables.asking.inquiries import READINGS_MAX, inquire, try_reading
+from twinledger.exchange.tables.asking.sensor_names import SensorNames
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import LedgerError
 
 A, B, C = (f"2026-03-01 08:{minute}0" for minute in range(3))
@@ -37,6 +40,10 @@ TABLES = {
     "a register's codes": ("Tag,Zip\nx,01067\n", {"id": "Tag"}),
 }
 BLANKS = {"ZONE": "Europe/Berlin", "NAME": "other", "": ""}
+
+
+def solved(read, options):
+    return [together(*each).options for each in inquire(read, options).solutions]
 
 
 @pytest.fixture
@@ -77,17 +84,17 @@ def test_the_questions_behind_the_first_are_found_even_in_a_stream():
 
 def test_a_reading_below_a_limit_is_not_offered_as_a_gap(reader):
     (question,) = inquire(reader(f"time,a\n{A},1\n{B},<0.5\n{C},2\n"), KNOWN).questions
-    assert [each.options for each in question.answers] == [{"skip_refused": True}]
+    assert [each.options for each in question.answers] == [{"text": ("a",)}, {"skip_refused": True}]
 
 
 def test_an_answer_that_would_change_another_table_of_a_folder_is_not_offered(tmp_path):
     read = partial(read_source, tmp_path)
     (tmp_path / "a.csv").write_text("Time,a\n1/2/2026 08:00,1\n")
     (tmp_path / "b.csv").write_text("Time (UTC),b\n1/13/2026 08:00,1\n")
-    (order,) = inquire(read, KNOWN).questions
-    assert [each.options for each in order.answers] == [
-        {"time_format": "mdy"},
-        {"table": ["a.csv"]},
+    assert solved(read, KNOWN) == [
+        {"table": ["a.csv"], "time_format": "dmy"},
+        {"table": ["a.csv"], "time_format": "mdy"},
+        {"table": ["b.csv"]},
     ]
     assert inquire(read, {"twin": "pump"}).questions[0].options == ("table",)
 
@@ -109,7 +116,9 @@ def test_an_answer_keeps_earlier_values_and_fills_only_its_blank():
 
 
 def test_the_error_keeps_its_questions_between_processes():
-    error = ambiguity([FileQuestion("t", "line 2: 'a: b' is odd: add --text a", ("text",))])
+    doubts = Doubts("t")
+    doubts.add("'a: b' is odd: add --text a", "text", line=2)
+    error = doubts.error()
     (question,) = pickle.loads(pickle.dumps(error)).questions
     assert question.problem == "line 2: 'a: b' is odd"
 
@@ -121,3 +130,66 @@ def test_a_command_for_one_series_names_all_questions_and_only_its_own_options()
         SampleSource("t", TABLES["qualities"][0].encode()).usual()
     assert "--good" in error.value.detail
     assert "--text" not in error.value.detail
+
+
+@pytest.mark.parametrize("option", ["group_by", "convert"])
+def test_an_answer_adds_to_the_users_own_option(option):
+    assert FileAnswer("", {option: "b"}).added_to({option: ["a"]}) == {option: ("a", "b")}
+
+
+def test_one_table_among_many_keeps_its_own_zone(tmp_path):
+    for number in range(20):
+        (tmp_path / f"{number:02}.csv").write_text(f"Time,v{number}\n{A},1\n")
+    read = partial(read_source, tmp_path)
+    assert try_reading(read, {"twin": "pump"}).questions[0].options == ("zone",)
+    (tmp_path / "02.csv").write_text(f"Time (UTC),b\n{A},1\n")
+    (question,) = try_reading(read, {"twin": "pump"}).questions
+    assert [len(each.options["table"]) for each in question.answers] == [19, 1]
+
+
+@pytest.mark.parametrize(
+    ("rows", "solutions"),
+    [
+        (f"{A},1\n{A},2,3\n{B},ERR\n{C},4", [{"gap": ("ERR",), "skip_refused": True}]),
+        (f"1923-11-01 12:00,1\n{A},2", [{"skip_refused": True}]),
+        (f"{A},2\n2099-11-01 12:00,1", [{"skip_refused": True}]),
+        ("1923-11-01 12:00,1", []),
+    ],
+)
+def test_each_cause_of_refusals_is_foreseen_and_no_command_leaves_nothing(reader, rows, solutions):
+    assert solved(reader(f"time,a\n{rows}\n"), KNOWN) == solutions
+
+
+def test_a_list_of_part_numbers_is_only_asked_whether_it_is_a_register(reader):
+    names = [f"AB{it}X" for it in range(30)] + [f"97740{it}" for it in range(12)]
+    assert solved(reader(",\n".join(["manf#", *names, ""])), {}) == [{"id": "manf#"}]
+
+
+def test_no_problem_is_stated_twice_or_with_a_made_up_time(reader):
+    problems = [it.problem for it in inquire(reader("a,b\n1.5,2\n0.5,4\n"), {}).questions]
+    assert len({*problems}) == len(problems) > 2
+    assert "2000" not in str(problems)
+
+
+def test_serial_numbers_in_titles_keep_series_apart():
+    def parts(_):
+        return [SampleRun("f", "pump", "t", [1], [1], [1], sensor=(("", it),)) for it in "12"]
+
+    read = partial(SensorNames().checked, parts)
+    (question,) = try_reading(read, {}).questions
+    series = [[run.series for run in read(TableMapping.of(it.options))] for it in question.answers]
+    assert series == [["1/t", "2/t"], ["t", "t"]]
+
+
+def test_only_a_parts_list_is_asked_about_a_row_that_repeats_for_another_target(reader):
+    options = {"id": "1", "relate": "in=r"}
+    assert solved(reader("id,count,r\na,2,x\na,2,y\n"), options) == [{}]
+    for text in ("part,count,r\na,2,x\na,2,y\n", "id,count,r\na,2,x\na,2,x\n"):
+        assert solved(reader(text), options)[0] == {"sum": ("count",)}
+
+
+@pytest.mark.parametrize("header", ["UoM", "in"])
+def test_quantities_in_different_units_are_not_added(reader, header):
+    read = reader(f"Part,Qty,{header}\ncable,4,m\nnut,2,pcs\ncable,500,mm\n")
+    with pytest.raises(LedgerError, match="line 4: --sum cannot add 'm' and 'mm'"):
+        try_reading(read, {"id": "Part", "sum": "Qty", "ignore": header})

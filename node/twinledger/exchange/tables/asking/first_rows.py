@@ -36,16 +36,19 @@ def showing_rows(table: Table) -> Iterator[None]:
 
 @contextmanager
 def showing_lines(path: Path, name: str) -> Iterator[None]:
-    """Likewise gives them the lines of a text file, from just above those that may be a header."""
+    """Gives those without rows the lines of a text file, from just above the first in doubt."""
     try:
         yield
     except FileAmbiguous as error:
+        if error.first_rows:
+            raise
         with path.open("rb") as file:
             start = file.read(_START_BYTES)
         if start.startswith((b"\xff\xfe", b"\xfe\xff")):
             start = start.decode("utf-16", "replace").encode()
         if b"\0" not in start:
             headers = [it.options.get("header_row") for q in error.questions for it in q.answers]
+            headers += (each.line for each in error.questions)
             first = min((each for each in headers if each and isinstance(each, int)), default=0) - 1
             texts = (it.decode("utf-8-sig", "replace").expandtabs() for it in start.splitlines())
             rows = (
@@ -53,7 +56,8 @@ def showing_lines(path: Path, name: str) -> Iterator[None]:
                 for line, text in enumerate(texts, 1)
                 if line >= first and text.strip()
             )
-            error.first_rows = FirstRows(name, (), [*islice(rows, _LINES)])
+            if shown := [*islice(rows, _LINES)]:
+                error.first_rows = FirstRows(name, (), shown)
         raise
 
 

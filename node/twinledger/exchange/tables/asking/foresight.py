@@ -1,10 +1,11 @@
 """Finds among a file's records what would stop its import: refused and contradicting rows."""
 
+import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from twinledger.exchange.questions import FileAnswer, FileQuestion
+from twinledger.exchange.questions import FileQuestion
 from twinledger.exchange.records import (
     Position,
     Record,
@@ -12,22 +13,15 @@ from twinledger.exchange.records import (
     RelationshipEntry,
     SampleRun,
     TwinEntry,
-    advised_options,
 )
-from twinledger.exchange.tables.table import listed, quoted
+from twinledger.exchange.tables.asking.remedies import CAUSES_MAX, DROP_BOTH, KEEP_BOTH, Remedies
+from twinledger.exchange.tables.table import quoted
+from twinledger.ledger.limits import HOUR_US
 
-SKIP_REFUSED: Final = FileAnswer("leave out what is refused, and list it", {"skip_refused": True})
-SKIP_CONFLICTS: Final = FileAnswer(
-    "leave out every value that conflicts, and list it", {"on_conflict": "skip"}
-)
-DROP_BOTH: Final = FileAnswer(
-    "record neither reading of such a time, and list both", {"on_conflict": "skip"}
-)
-KEEP_BOTH: Final = FileAnswer(
-    "one sensor took both readings, so record both", {"on_conflict": "write"}
-)
-_WORDS_MAX: Final = 6
+_NAMED_MAX: Final = 4
 _COMPARED_MAX: Final = 300_000
+_LEAD_US: Final = 24 * HOUR_US
+"""The zone may be a stand-in, and only the plan knows the ledger's clock."""
 
 
 class Foresight:
@@ -41,10 +35,11 @@ class Foresight:
     def __init__(self) -> None:
         self.item_count = 0
         self.is_table = False
-        self._words = Counter[str]()
-        self._first_word: Position | None = None
-        self._refused_count = 0
-        self._first_refusal: Refusal | None = None
+        self._latest_us = time.time_ns() // 1000 + _LEAD_US
+        self._kept = 0
+        self._refused = Counter[str]()
+        self._examples: dict[str, Refusal] = {}
+        self._remedies = Remedies()
         self._values = defaultdict[tuple[str, str], dict[int, Any]](dict)
         self._conflict: tuple[Position, str] | None = None
 
@@ -57,17 +52,27 @@ class Foresight:
                 if self.item_count < _COMPARED_MAX and not record.is_from_ledger:
                     self._conflict = self._conflict or self._conflict_in(record)
                 self.item_count += len(record.values)
+                self._check_times(record)
             case TwinEntry() | RelationshipEntry():
                 self.is_table |= record.is_from_table
+                self._kept += 1
             case Refusal():
                 self.is_table |= bool(record.cells)
-                word = _gap_mark(record)
-                if word and (word in self._words or len(self._words) < _WORDS_MAX):
-                    self._words[word] += 1
-                    self._first_word = self._first_word or record.position
-                else:
-                    self._refused_count += 1
-                    self._first_refusal = self._first_refusal or record
+                self._refuse(record)
+
+    def _refuse(self, refusal: Refusal) -> None:
+        if refusal.cause in self._refused or len(self._refused) < CAUSES_MAX:
+            self._refused[refusal.cause] += 1
+            self._examples.setdefault(refusal.cause, refusal)
+            self._remedies.add(refusal)
+
+    def _check_times(self, run: SampleRun) -> None:
+        for time_us, line in zip(run.times_us, run.lines, strict=True):
+            if 0 <= time_us <= self._latest_us:
+                self._kept += 1
+            else:
+                cause = "times before 1970" if time_us < 0 else "times in the future"
+                self._refuse(Refusal(Position(run.file, line), cause))
 
     def _conflict_in(self, run: SampleRun) -> tuple[Position, str] | None:
         known = self._values[run.twin, run.series]
@@ -78,36 +83,30 @@ class Foresight:
 
     def questions(self, options: Mapping[str, Any], *, knows_times: bool) -> Iterator[FileQuestion]:
         """Yields the questions that these options of an import leave open."""
-        if not options.get("skip_refused"):
-            if refusal := self._first_refusal:
-                count, cause = self._refused_count + self._words.total(), refusal.cause
-                example = f" ({refusal.detail})" if refusal.detail else ""
-                others = f", and so will {count - 1:,} more" if count > 1 else ""
-                problem = f"this will be refused{example}{others}"
-                text = f"{problem}. The cause is {cause}: correct it, or add --skip-refused"
-                yield _question(refusal.position, text, SKIP_REFUSED)
-            elif self._first_word:
-                words = listed(f"{quoted(it)} ({count:,})" for it, count in self._words.items())
-                text = f"cells with {words} will be refused: add --gap TEXT for each mark of a gap"
-                label = f"a reading is missing where it says {listed(map(quoted, self._words))}"
-                yield _question(self._first_word, text, FileAnswer(label, {"gap": (*self._words,)}))
+        if self._refused and not options.get("skip_refused"):
+            yield self._about_refusals()
         if self._conflict and knows_times and options.get("on_conflict", "stop") == "stop":
             position, series = self._conflict
-            problem = f"{quoted(series)} has a second value for one time (is the zone right?)"
-            advice = "name a column of sensors with --series-column, or add"
-            text = f"{problem}: {advice} --on-conflict"
-            yield _question(position, text, KEEP_BOTH, DROP_BOTH)
+            yield FileQuestion.of(
+                position,
+                f"{quoted(series)} has a second value for one time (is the zone right?)",
+                "name a column of sensors with --series-column, or add --on-conflict",
+                [KEEP_BOTH, DROP_BOTH],
+            )
 
-
-def _gap_mark(refusal: Refusal) -> str:
-    """Returns the refused cell if it may mark a gap. One such as <0.5 is a reading."""
-    if "gap" not in advised_options(refusal.cause):
-        return ""
-    cells = (it for it in refusal.cells if refusal.detail.startswith(f"'{it}'"))
-    word = next(cells, "")
-    return "" if any(map(str.isdigit, word)) and not word.startswith("#") else word
-
-
-def _question(position: Position, text: str, *answers: FileAnswer) -> FileQuestion:
-    line = f"line {position.line}: " if position.line else ""
-    return FileQuestion(position.file, line + text, tuple(answers[0].options), answers)
+    def _about_refusals(self) -> FileQuestion:
+        answers = self._remedies.answers(self._refused, self._kept)
+        if answers and answers[0].options.keys() <= {"gap", "skip_refused"}:
+            del answers[1:]  # skipping the marks of gaps would keep no more
+        firsts = [self._examples[cause] for cause, _ in self._refused.most_common(_NAMED_MAX)]
+        file, causes = firsts[0].position.file, []
+        for position, cause, detail, *_ in firsts:
+            where = f"line {position.line}" if position.file == file and position.line else position
+            causes.append(f"{self._refused[cause]:,} x {cause} ({where}{detail and ', '}{detail})")
+        causes += ["more of other causes"] * (len(self._refused) > _NAMED_MAX)
+        problem = (
+            f"{'some' if self._kept else 'all'} of it will be refused: {', and '.join(causes)}"
+        )
+        flags = [f"--{key.replace('_', '-')}" for each in answers[:1] for key in each.options]
+        advice = "correct the file" + (f", or add {' and '.join(flags)}" if flags else "")
+        return FileQuestion.of(Position(file), problem, advice, answers)

@@ -26,6 +26,7 @@ READINGS_MAX: Final = 12
 _ITEMS_MAX: Final = 1_000_000
 """Where a trial reading ends. Nobody should wait minutes to be asked for a twin's name."""
 _NAMING: Final = frozenset({"twin", "series", "rename", "column", "relationship", "relate"})
+_OF_ALL_COLUMNS: Final = frozenset({"twin", "zone", "time_format", "decimal"})
 
 Reader: TypeAlias = Callable[[TableMapping], Iterable[Record]]
 
@@ -72,13 +73,24 @@ def inquire(read: Reader, options: Options, error: LedgerError | None = None) ->
     first = Trial.stopped_by(error) if error else search.trial(())
     search.explore(first, (), is_likeliest=True)
     solutions = search.solutions if search.is_complete else []
-    return Inquiry([*search.questions.values()], search.first_rows, solutions, first.is_table)
+    questions = [*search.questions.values()]
+    header = next((i for i, it in enumerate(questions) if _is_open_header(it)), len(questions))
+    if not solutions:  # the others are about columns that another header does not have
+        later = questions[header + 1 :]
+        questions[header + 1 :] = [
+            it for it in later if it.answers and it.answers[0].options.keys() <= _OF_ALL_COLUMNS
+        ]
+    return Inquiry(questions, search.first_rows, solutions, first.is_table)
 
 
 def offered(question: FileQuestion) -> Sequence[FileAnswer]:
     """Returns the answers that each deserve a command."""
     first = question.answers[:1]
     return first if first and (first[0].is_safe or first[0].blank) else question.answers
+
+
+def _is_open_header(question: FileQuestion) -> bool:
+    return sum("header_row" in each.options for each in offered(question)) > 1
 
 
 class _Search:
@@ -96,7 +108,7 @@ class _Search:
         self._readings += 1
         options = self._options
         for number, each in enumerate(answers):
-            if stand_in := with_stand_in(each, number):
+            if stand_in := _with_stand_in(each, number):
                 options = stand_in.added_to(options)
         # In a wrong zone, the hour that autumn repeats looks like a contradiction.
         knows_times = not any(each.blank and "zone" in each.options for each in answers)
@@ -107,13 +119,38 @@ class _Search:
             start = "with the first answers, " if answers else ""
             return Trial([question._replace(text=start + question.text)])
 
+    def _with_likely_header(
+        self, question: FileQuestion, given: Sequence[FileAnswer]
+    ) -> FileQuestion:
+        """Puts first a line below which the table has times, if the question is for its header."""
+        for each in question.answers[: READINGS_MAX // 2] if _is_open_header(question) else ():
+            later = _Search(self._read, self._options).trial((*given, each)).questions
+            if all(it.answers and "start" not in it.options for it in later):
+                others = (it for it in question.answers if it is not each)
+                return question._replace(answers=(each, *others))
+        return question
+
+    def _worded(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
+        """Returns a question that neither repeats an earlier problem nor quotes a made-up start."""
+        first = question.answers[0] if question.answers else FileAnswer("", {})
+        is_repeat = any(each.problem == question.problem for each in self.questions.values())
+        if is_repeat and first.is_mere_blank:
+            problem = f"it also needs {first.label}"
+        elif "zone" in first.options and any(it.blank and "start" in it.options for it in given):
+            problem = "the start needs a zone"
+        else:
+            return question
+        return question._replace(text=f"{problem}: {question.advice}", line=0)
+
     def explore(self, trial: Trial, given: Sequence[FileAnswer], *, is_likeliest: bool) -> None:
         if is_likeliest:
+            ranked = [self._with_likely_header(each, given) for each in trial.questions]
+            trial = trial._replace(questions=ranked)
             self.first_rows = self.first_rows or trial.first_rows
             for each in trial.questions:
-                self.questions.setdefault((each.file, repr(each.answers or each.text)), each)
+                self.questions.setdefault((each.file, each.form), self._worded(each, given))
         # A question stays open in a trial if nothing can stand in for its blank.
-        untried = [each for each in given if not with_stand_in(each)]
+        untried = [each for each in given if not _with_stand_in(each)]
         questions = [it for it in trial.questions if not any(a in untried for a in it.answers)]
         answerable = [
             it for it in questions if it.answers and not any(a in given for a in it.answers)
@@ -148,12 +185,12 @@ def _combinations(
             yield from _combinations(questions[1:], (*given, each))
 
 
-def with_stand_in(answer: FileAnswer, number: int = 0, zone: str = "UTC") -> FileAnswer | None:
+def _with_stand_in(answer: FileAnswer, number: int = 0) -> FileAnswer | None:
     """Returns an answer that can be tried, or None if its blank cannot be made up."""
     if not answer.blank:
         return answer
     if "zone" in answer.options:
-        return answer.filled(zone)
+        return answer.filled("UTC")
     if made_up := {"TIME": "2000-01-01", "LENGTH": "1s"}.get(answer.blank):
         return answer.filled(made_up)
     is_name = answer.blank == "NAME" and not _NAMING.isdisjoint(answer.options)

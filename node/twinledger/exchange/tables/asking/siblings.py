@@ -1,7 +1,10 @@
-"""Keeps the answers about one table of a package from changing how its other tables are read."""
+"""Keeps the answers about one table of a package from changing how its other tables are read.
 
+The tables share their options. So an answer is offered only if all of them ask for it.
+"""
+
+from collections import deque
 from collections.abc import Iterator, Mapping
-from itertools import islice
 from typing import Final
 
 from twinledger.exchange.questions import (
@@ -11,15 +14,13 @@ from twinledger.exchange.questions import (
     ambiguity,
     questions_of,
 )
-from twinledger.exchange.records import Record, Refusal, RelationshipEntry, SampleRun, TwinEntry
-from twinledger.exchange.tables.asking.inquiries import Reader, with_stand_in
-from twinledger.exchange.tables.mapping import Options, TableMapping
-from twinledger.exchange.tables.table import argument
+from twinledger.exchange.records import Gaps, Position, Record
+from twinledger.exchange.tables.asking.inquiries import Reader, offered
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import argument, listed
 from twinledger.ledger.errors import LedgerError
 
-_TABLES_MAX: Final = 8
-_RECORDS_MAX: Final = 20
-_DATA: Final = (SampleRun, TwinEntry, RelationshipEntry, Refusal)
+_GROUPS_MAX: Final = 8
 
 
 def read_beside_others(
@@ -29,64 +30,38 @@ def read_beside_others(
     try:
         yield from readers[table](mapping)
     except FileAmbiguous as error:
-        raise _for_all_tables(error, table, readers, mapping) from None
+        questions = questions_of(error)
+        groups = {_answers(questions): [table]}
+        for other in (each for each in readers if each != table):
+            groups.setdefault(_asked(readers[other], mapping), []).append(other)
+            yield Gaps(0)  # the caller may have been cancelled
+        common = frozenset.intersection(*groups)
+        shared = [
+            each._replace(answers=tuple(it for it in each.answers if repr(it.options) in common))
+            for each in questions
+            if all(repr(it.options) in common for it in offered(each))
+        ]
+        asked = ambiguity(shared or [_in_groups(questions[0], [*groups.values()])])
+        asked.first_rows = error.first_rows
+        raise asked from None
 
 
-def _for_all_tables(
-    error: FileAmbiguous, asking: str, readers: Mapping[str, Reader], mapping: TableMapping
-) -> FileAmbiguous:
-    """Returns the questions of the table `asking` without the answers that would harm another.
-
-    If that leaves one without answers, it asks which table to import. Of many tables, it compares
-    the beginnings of a few that are spread over the package.
-    """
-    questions, others = questions_of(error), [each for each in readers if each != asking]
-    for other in others[:: 1 + len(others) // _TABLES_MAX]:
-        read = readers[other]
-        options: Options = mapping.given()
-        own = _beginning(read, options)[1]
-        asked = [it.options for each in own for it in each.answers]
-        for answer in (each.answers[0] for each in own if each.answers):
-            options = _with(answer, options)
-        for index, question in enumerate(questions):
-            if all(each.options in asked for each in question.answers):
-                continue
-            before = _beginning(read, options)
-            harmless = tuple(
-                each
-                for each in question.answers
-                if each.options in asked or _beginning(read, _with(each, options)) == before
-            )
-            if not harmless or any(it.blank and it not in harmless for it in question.answers):
-                return _one_at_a_time(question, other, [asking, *others])
-            questions[index] = question._replace(answers=harmless)
-    # The answer that was removed may be the true one for this table.
-    error.questions = [
-        it if it == whole else it._replace(answers=(*it.answers, _only(asking)))
-        for it, whole in zip(questions, questions_of(error), strict=True)
-    ]
-    return error
-
-
-def _only(table: str) -> FileAnswer:
-    return FileAnswer(f"only {table} for now", {"table": [table]})
-
-
-def _with(answer: FileAnswer, options: Options) -> Options:
-    stand_in = with_stand_in(answer, zone="+05:15")  # no header states this zone
-    return stand_in.added_to(options) if stand_in else options
-
-
-def _beginning(read: Reader, options: Options) -> tuple[list[object], list[FileQuestion]]:
+def _asked(read: Reader, mapping: TableMapping) -> frozenset[str]:
     try:
-        data = (each for each in read(TableMapping.of(options)) if isinstance(each, _DATA))
-        return [*islice(data, _RECORDS_MAX)], []
+        deque(read(mapping), maxlen=0)
     except LedgerError as error:
-        return [], questions_of(error)
+        return _answers(questions_of(error))
+    return frozenset()
 
 
-def _one_at_a_time(question: FileQuestion, other: str, tables: list[str]) -> FileAmbiguous:
-    problem = f"{question.problem}, and the answer would also change {argument(other)}"
-    answers = map(_only, tables[:_TABLES_MAX])
-    text = f"{problem}: import each on its own with --table NAME"
-    return ambiguity([FileQuestion(question.file, text, ("table",), tuple(answers))])
+def _answers(questions: list[FileQuestion]) -> frozenset[str]:
+    return frozenset(repr(it.options) for each in questions for it in each.answers)
+
+
+def _in_groups(question: FileQuestion, groups: list[list[str]]) -> FileQuestion:
+    return FileQuestion.of(
+        Position(question.file),
+        f"{question.problem}, and the answer may not fit {argument(groups[1][0])}",
+        "import them one after the other with --table NAME, with a twin for each sensor",
+        [FileAnswer(f"only {listed(it)} for now", {"table": it}) for it in groups[:_GROUPS_MAX]],
+    )

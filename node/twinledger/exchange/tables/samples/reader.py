@@ -270,7 +270,8 @@ class SampleReader:
                 if fault is not GAP:
                     row = block.row(index if rows is None else rows[index])
                     where = "" if self._is_one_series else f" in {printable(key.series, 100)}"
-                    yield self._table.refusal(row, fault.cause, quoted(cells[index]) + where)
+                    refusal = self._table.refusal(row, fault.cause, quoted(cells[index]) + where)
+                    yield refusal._replace(cell=written(cells[index]), column=key.series)
                     yield Tally(Item.READINGS, Fate.REFUSED)
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)

@@ -14,8 +14,13 @@ _OF_THE_TABLE: Final = frozenset({"table", "sheet", "header_row", "separator", "
 _QUESTIONS_MAX: Final = 50
 
 
-def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[str]:
-    """Adds the rows and the questions. Returns the options whose fields stand among them."""
+def add(
+    inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str], held: Sequence[FileAnswer]
+) -> list[str]:
+    """Adds the rows and the questions. Returns the options whose fields stand among them.
+
+    `held` are the answers that were given about another table.
+    """
     with Tag("div", "alarm attention", role="alert"):
         elements.line("The file can be read in more than one way.", "name")
         elements.line("Answer the questions, and show the plan again. (FILE_AMBIGUOUS)")
@@ -29,15 +34,22 @@ def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[s
                 drawn += keys
                 with Tag("fieldset"):
                     text = in_words(question.problem if question.answers else question.text)
-                    Tag("legend", text=text[:1].upper() + text[1:])
-                    _add_answers(question, number)
+                    is_word = text.partition(" ")[0].isalpha()  # and no name of a file
+                    Tag("legend", text=text[:1].upper() + text[1:] if is_word else text)
+                    _add_answers(question, number, held)
                     _add_fields(question, keys, texts, columns)
     return drawn
 
 
-def chosen(questions: Sequence[FileQuestion], texts: forms.Fields) -> list[FileAnswer]:
-    """Returns the answers that a submitted form has, but not those in the options' own fields."""
-    given: list[FileAnswer] = []
+def chosen(
+    questions: Sequence[FileQuestion], texts: forms.Fields
+) -> tuple[list[FileAnswer], list[FileAnswer]]:
+    """Returns the answers that a submitted form has, but not those in the options' own fields.
+
+    The second list has those after the choice of another table than the one that they are about.
+    """
+    valid, held = list[FileAnswer](), list[FileAnswer]()
+    given = valid
     for number, question in enumerate(questions):
         for index, answer in enumerate(question.answers):
             text = texts.get(f"blank-{number}-{index}", "").strip()
@@ -45,9 +57,9 @@ def chosen(questions: Sequence[FileQuestion], texts: forms.Fields) -> list[FileA
             if choice == str(index) and (text or not answer.blank):
                 given.append(answer.filled(text))
                 if index and not _OF_THE_TABLE.isdisjoint(answer.options):
-                    return given  # the further questions were about another table
+                    given = held
                 break
-    return given
+    return valid, held
 
 
 def _typed_options(question: FileQuestion) -> Sequence[str]:
@@ -57,13 +69,15 @@ def _typed_options(question: FileQuestion) -> Sequence[str]:
     return question.options if is_typed else blanks
 
 
-def _add_answers(question: FileQuestion, number: int) -> None:
+def _add_answers(question: FileQuestion, number: int, held: Sequence[FileAnswer]) -> None:
     if all(each.is_mere_blank for each in question.answers):
         return
+    if kept := next((it for it in question.answers for a in held if it.options == a.options), None):
+        elements.note("You chose another table. Check that your answer holds for this one too.")
     for index, answer in enumerate(question.answers):
         with Tag("label", "tick"):
             # An answer that is set in advance could override what the user types into a field.
-            is_set = not index and answer.is_mere_blank
+            is_set = answer is kept if kept else not index and answer.is_mere_blank
             Tag("input", type="radio", name=f"answer-{number}", value=index, defaultChecked=is_set)
             elements.text(
                 in_words(answer.label) + " (recommended)" * (answer.is_safe and not index)

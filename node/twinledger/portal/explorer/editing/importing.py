@@ -12,7 +12,7 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client import ImportResult
-from twinledger.exchange.questions import FileAmbiguous, FileQuestion, Inquiry
+from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
@@ -72,6 +72,7 @@ class _ImportPage:
         self._asked: list[str] = []
         self._columns: list[str] = []
         self._open: Sequence[FileQuestion] = ()
+        self._held: Sequence[FileAnswer] = ()
         self._last_file: Upload | None = None
         self._last_saved: Upload | None = None
         self._copied: forms.Fields = {}
@@ -104,7 +105,9 @@ class _ImportPage:
         self._asked = [*dict.fromkeys([*self._asked, *wanted])]
         self._open = inquiry.questions if inquiry else ()
         with self._questions.clear():
-            drawn = import_questions.add(inquiry, texts, self._columns) if inquiry else []
+            drawn = (
+                import_questions.add(inquiry, texts, self._columns, self._held) if inquiry else []
+            )
             rest = [key for key in OPTIONS if key not in drawn]
             if keys := [key for key in rest if key in self._asked or texts.get(key)]:
                 import_options.add_fields(keys, texts, self._columns)
@@ -201,7 +204,8 @@ class _ImportPage:
             texts |= self._copied
         options = import_options.mapping_of(texts, self._exact).given()
         texts |= dict.fromkeys(options, "")
-        for answer in import_questions.chosen(self._open, texts):
+        answers, self._held = import_questions.chosen(self._open, texts)
+        for answer in answers:
             options = answer.added_to(options)
         texts |= import_options.texts_of(options)
         self._exact = TableMapping.among(options | {"tags": kept.tags})
@@ -216,7 +220,9 @@ class _ImportPage:
         with self._outcome, elements.card("The plan", classes="stack"):
             _lines(str(plan).splitlines(), {it for it in plan.notes if it.startswith("  ")})
             if obstacle:
-                _problem(obstacle)
+                is_listed = obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
+                brief = LedgerError(obstacle.code, next_step=obstacle.next_step)
+                _problem(brief if is_listed else obstacle)
             elif not plan.new.total:
                 elements.line("There is nothing to record.", "name")
             else:
@@ -281,7 +287,8 @@ def _formats() -> str:
 
 def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
-    if error.code is Code.IMPORT_CONFLICT and error.next_step != LedgerError(error.code).next_step:
+    is_of_rows = error.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
+    if is_of_rows and error.next_step != LedgerError(error.code).next_step:
         step = in_words(error.next_step)
     if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
         error = LedgerError(error.code, "this file needs the extra exchange")
