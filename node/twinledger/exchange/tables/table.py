@@ -79,6 +79,7 @@ class Table:
         separator: That of a text file; empty for the formats whose cells have types.
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
+        has_added_column: Whether its last column holds times that are no cells of the file.
     """
 
     name: str
@@ -92,6 +93,7 @@ class Table:
     separator: str = ""
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
+    has_added_column: bool = False
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.
@@ -161,8 +163,9 @@ class Table:
 
     def misfits(self, block: Block) -> Iterator[Refusal]:
         """Yields a refusal for each row of a block that has a wrong number of cells."""
+        width = len(self.header) - self.has_added_column
         for row in block.misfits:
-            yield self.refusal(row, WRONG_WIDTH, f"{len(row[1])} instead of {len(self.header)}")
+            yield self.refusal(row, WRONG_WIDTH, f"{len(row[1])} instead of {width}")
 
 
 def check_width(name: str, width: int) -> None:

@@ -166,6 +166,11 @@ def test_a_date_holds_for_the_rows_below_until_the_clock_goes_back(text):
     assert result.refused_lines == [len(rows)]
 
 
+def test_a_column_of_added_times_is_not_expected_of_the_file(table):
+    result = table("a,b", "1,2", "1,2", "1,2,3", "1,2", start="2026-03-14", step="1s")
+    assert [each.detail for each in result.refusals] == ["3 instead of 2"]
+
+
 def test_a_start_in_the_titles_is_proposed(table):
     lines = "Start Time 21:35:00", "Start Date 8/15/2016", "Time (s),a", "0,1", "60,2"
     result = table(*lines, **answers(table, *lines)[0])

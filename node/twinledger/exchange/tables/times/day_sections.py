@@ -65,7 +65,13 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
             yield block._replace(columns=columns, remarks=remarks).only(keep)
 
     notes = [*table.notes, "each date also holds for the rows below it"]
-    return replace(table, header=[*table.header, *[""] * has_sections], blocks=blocks, notes=notes)
+    return replace(
+        table,
+        header=[*table.header, *[""] * has_sections],
+        blocks=blocks,
+        notes=notes,
+        has_added_column=has_sections,
+    )
 
 
 def _clock_us(cell: str, digits: int) -> int | None:

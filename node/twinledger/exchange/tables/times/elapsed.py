@@ -119,7 +119,13 @@ def started(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table,
             columns[index] = [_text(read, line, cell) for line, cell in cells]
             yield block._replace(columns=columns)
 
-    timed = replace(table, header=header, blocks=blocks, notes=[*table.notes, note])
+    timed = replace(
+        table,
+        header=header,
+        blocks=blocks,
+        notes=[*table.notes, note],
+        has_added_column=bool(mapping.step),
+    )
     time = mapping.time if mapping.time and not mapping.step else (timed.reference(index),)
     return timed, replace(mapping, time=time, time_format=None)
 
