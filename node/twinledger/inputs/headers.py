@@ -6,6 +6,7 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final
 
+from twinledger.inputs.numerals import CURRENCIES
 from twinledger.inputs.temperatures import Mark, mark_by_name, split_mark
 from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit, symbols_like
 
@@ -121,7 +122,7 @@ def _readings(unit: str) -> set[str | None]:
 
 def may_be_unit(cell: str) -> bool:
     """Returns False for what loggers also write in a unit's place, such as Avg or a tag."""
-    return bool(read_unit(cell)) or not _NO_UNIT.fullmatch(cell)
+    return bool(read_unit(cell)) or cell in CURRENCIES or not _NO_UNIT.fullmatch(cell)
 
 
 def may_be_label(unit: str) -> bool:

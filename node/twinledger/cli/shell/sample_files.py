@@ -297,7 +297,14 @@ def _unasked(mapping: TableMapping, error: LedgerError) -> TableMapping:
     options = mapping.given()
     for question in questions_of(error):
         for answer in question.answers:
-            if [*answer.options] == ["ignore"] or answer.options == {"encoding": WESTERN}:
+            is_one_time = [*answer.options] == ["time"] and not TableMapping.of(
+                answer.options
+            ).time[1:]
+            if (
+                is_one_time
+                or [*answer.options] == ["ignore"]
+                or answer.options == {"encoding": WESTERN}
+            ):
                 options = answer.added_to(options)
                 break
     return TableMapping.of(options)

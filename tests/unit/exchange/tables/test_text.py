@@ -2,11 +2,16 @@
 
 # ruff: noqa: RUF001
 
+import io
+
 import pytest
 
 from tests.support.exchange.tables import read
 from tests.support.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleSource
+from twinledger.exchange.records import SampleRun
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.text import code_pages
 from twinledger.exchange.tables.text.code_pages import code_page_of
 from twinledger.exchange.tables.text.wrappers import unwrapped
@@ -159,3 +164,12 @@ def test_what_stands_before_digits_tells_numbers_from_codes(tmp_path, cells, val
 def test_a_register_keeps_marked_codes_and_prices_as_texts(tmp_path):
     reading = read(tmp_path, 'id,code,price\na,="0071",$5\n', id="id")
     assert reading.twins["a"].reported == {"code": "0071", "price": "$5"}
+
+
+def test_prices_are_values_in_their_currency_and_name_no_sensors():
+    raw = f"time,use,cost\n{T1},1,$0.09\n{T2},2,$0.08\n".encode()
+    records = read_source(io.BytesIO(raw), TableMapping(twin="p"))
+    assert {it.series: it.unit for it in records if isinstance(it, SampleRun)} == {
+        "use": "",
+        "cost": "$",
+    }

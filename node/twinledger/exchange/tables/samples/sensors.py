@@ -19,7 +19,7 @@ from twinledger.exchange.tables.table import Block, Table
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.digits import SAMPLE_CODE
 from twinledger.inputs.headers import is_mere_word
-from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.numerals import CURRENCIES, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.values import BOOLEANS
 from twinledger.ledger.patterns import lazy_pattern
@@ -92,7 +92,9 @@ def _is_label(cell: str) -> bool:
     """Returns whether a cell is a text, and no reading such as true or 12 bar."""
     if (form := form_of(cell)) == DIGITS:
         numeral = numeral_of(cell)
-        return not (numeral and (read_unit(numeral.unit) or " " in cell))
+        return not (
+            numeral and (read_unit(numeral.unit) or numeral.unit in CURRENCIES or " " in cell)
+        )
     return (
         form == WORD and cell.lower() not in BOOLEANS and not cell.startswith(("<", ">", "[", "{"))
     )
