@@ -230,3 +230,14 @@ def test_a_setting_among_comments_is_no_header(tmp_path):
 def test_titles_may_state_the_units(tmp_path, titles):
     assert read(tmp_path, f"{titles}\ntime,Level,Temp\n{DATA}", twin="p").series == RIGHT
     assert units(tmp_path) == ["millimetre", "degreeCelsius"]
+
+
+def test_a_further_header_that_does_not_fit_its_rows_stops(tmp_path):
+    with refused(Code.FILE_UNREADABLE, "line 3: the heading does not fit"):
+        read(tmp_path, f"time,a\n{T1},1\ntime,b,c,d\n{DATA}", twin="p", parts="join")
+
+
+def test_a_further_header_of_a_register_needs_no_column_of_ids_to_be_noticed(tmp_path):
+    text = "Tag,Maker,Room\nP-1,KSB,Room\nName,Room,Maker\nP-2,Hall,Wilo\n"
+    with refused(Code.FILE_AMBIGUOUS, "line 3: the heading changes"):
+        read(tmp_path, text, id="Tag")

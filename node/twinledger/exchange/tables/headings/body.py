@@ -5,15 +5,16 @@ reader, which refuses it.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from heapq import merge
 from itertools import pairwise
 from operator import itemgetter
-from typing import Any, Final
+from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import (
     DIGITS,
     EMPTY,
@@ -23,7 +24,6 @@ from twinledger.exchange.tables.headings.shapes import (
     TIME,
     UNIT_HEADER,
     WORD,
-    Anchor,
     Shape,
     form_of,
 )
@@ -33,12 +33,10 @@ from twinledger.exchange.tables.table import (
     Row,
     Table,
     folded,
-    listed,
     quoted,
 )
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.patterns import lazy_pattern
-from twinledger.ledger.untrusted import printable
 
 FOOTERS: Final = "rows of a footer"
 HEADINGS: Final = "rows that repeat the heading"
@@ -49,131 +47,6 @@ _SENSOR_LINE: Final = lazy_pattern(
     r"(?i)\W*(sensor|station|logger|device|meter|channel|probe|site|location|serial)"
     r"[\w ]{0,8}?[:=#\d]"
 )
-_CHANGING: Final = lazy_pattern(
-    r"(?i)(?<![\w.:+-])(\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4}|\d\d?/\d\d?/\d\d)"
-    r"([T ,]{1,2}\d\d?:\d\d(:\d\d)?( [AP]M)?)?|(page|seite) \d+"
-)
-"""The parts of a title that differ between two exports of one sensor."""
-
-
-@dataclass(slots=True)
-class Heading:
-    """The rows above a table's data.
-
-    Attributes:
-        header: The name of each column; an empty text where it has none.
-        widths: The numbers of cells that a row may have.
-        first_line: Where the data begins.
-        titles: The rows above the header.
-        rows: The header, and the rows between it and the data.
-        units: The rows that may hold units, the likeliest first.
-        anchor: What marks a row of samples.
-        key: The header of a register's names.
-        short_width: The usual width of a row, if it lacks cells for the last names.
-        is_confirmed: Whether --header-row says that the names count from the left.
-        joins_decimals: Whether a decimal comma may split the last cell.
-        strays: The rows of data above the header, which have another separator.
-    """
-
-    header: list[str]
-    widths: set[int]
-    first_line: int
-    titles: list[Shape]
-    rows: Sequence[Shape] = ()
-    units: list[Shape] = field(default_factory=list)
-    anchor: Anchor | None = None
-    key: str = ""
-    short_width: int = 0
-    is_confirmed: bool = False
-    joins_decimals: bool = False
-    strays: Sequence[Row] = ()
-
-    @property
-    def is_dated(self) -> bool:
-        """Whether each row of data has its date in one cell."""
-        return self.anchor is not None and self.anchor.form in (TIME, NUMERIC_TIME)
-
-    def title(self, row: Shape) -> str:
-        """Returns a title without its dates, unless the rows below may depend on them."""
-        text = " ".join(_essence(row))
-        return _CHANGING.sub("", text) if self.is_dated else text
-
-    def misfit_error(self, name: str, width: int) -> LedgerError:
-        """Returns the question which names belong to rows of another width than the header."""
-        line, doubts = self.rows[0].line, Doubts(name)
-        doubts.add(
-            f"the header has {len(self.header)} cells, and the rows have {width}: add --header-row"
-            f" {line} if the names count from the left, or --header-row 0 to number the columns",
-            "header_row",
-            line=line,
-            answers=[
-                FileAnswer("the names count from the left", {"header_row": line}),
-                FileAnswer("call the columns by their numbers", {"header_row": 0}),
-            ],
-        )
-        return doubts.error()
-
-    def table(self, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]) -> Table:
-        """Returns the table with this heading, given all rows below it."""
-        table = HeadedTable(
-            name,
-            self.header,
-            lambda: Body(self).blocks(name, blocks()),
-            remarks,
-            heading=self,
-            unsorted=blocks,
-        )
-        table.titles = [" ".join(each.filled) for each in self.titles]
-        for upper, lower in pairwise(self.titles):  # a small table of settings
-            pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
-            table.titles += (f"{key}: {it}" for key, it in pairs if UNIT_HEADER.fullmatch(key))
-        if count := len(self.titles) - len(self.strays):
-            table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
-        if not any(self.header):
-            table.heading_remarks.append(NO_HEADER)
-        table.units = [list(map(written, each.row[1])) for each in self.units]
-        table.notes += self.notes()
-        return table
-
-    def notes(self) -> Iterator[str]:
-        """Yields what is made of the rows beside the header."""
-        for row in self.units:
-            units = listed(printable(each, 20) for each in row.filled)
-            yield f"line {row.line} is taken for units: {units}"
-        if others := [str(it.line) for it in self.rows[1:] if it not in self.units]:
-            yield f"lines below the header that are no data: {listed(others)}"
-        if self.short_width:
-            missing = listed(map(quoted, self.header[self.short_width :]))
-            yield f"rows that end early are taken to have nothing in {missing}"
-
-    def block(self, rows: Iterable[Row], remarks: Sequence[tuple[Row, str]] = ()) -> Block:
-        """Returns the block of some rows that are not empty."""
-        width = len(self.header)
-        fitting: list[Row] = []
-        misfits: list[Row] = []
-        for line, cells in rows:
-            if len(cells) == width:
-                fitting.append((line, cells))
-            elif len(cells) in self.widths and not any(map(written, cells[width:])):
-                fitting.append((line, [*cells, *[""] * width][:width]))
-            elif self.joins_decimals and len(cells) == width + 1 and has_split_number(cells):
-                fitting.append((line, [*cells[:-2], f"{cells[-2]},{cells[-1]}"]))
-            else:
-                misfits.append((line, cells))
-        return Block.of(fitting, width, misfits)._replace(remarks=remarks)
-
-    def is_data(self, cells: Sequence[Any]) -> bool:
-        """Returns whether a row has its time in place, or in a register, is no header."""
-        if self.anchor is None:
-            is_rule = len(cells) == 1 < len(self.header) and Shape((0, cells)).is_rule
-            return not self.key or not (self.key in cells or is_rule)
-        form, column = self.anchor
-        if max(column, 1) >= len(cells) or str(cells[0]).startswith("# "):
-            return False
-        own = form_of(cells[column])
-        if own == form and len(cells) in self.widths:
-            return True
-        return own == form and form != NUMBER and form_of(cells[0]) != WORD
 
 
 @dataclass(slots=True, kw_only=True)
@@ -184,23 +57,37 @@ class HeadedTable(Table):
     unsorted: Callable[[], Iterator[Block]]
 
 
+def headed_table(
+    heading: Heading, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]
+) -> Table:
+    """Returns the table with a heading, given all rows below it."""
+    table = HeadedTable(
+        name,
+        heading.header,
+        lambda: Body(heading).blocks(name, blocks()),
+        remarks,
+        heading=heading,
+        unsorted=blocks,
+    )
+    table.titles = [" ".join(each.filled) for each in heading.titles]
+    for upper, lower in pairwise(heading.titles):  # a small table of settings
+        pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
+        table.titles += (f"{key}: {it}" for key, it in pairs if UNIT_HEADER.fullmatch(key))
+    if count := len(heading.titles) - len(heading.strays):
+        table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
+    if not any(heading.header):
+        table.heading_remarks.append(NO_HEADER)
+    table.units = [list(map(written, each.row[1])) for each in heading.units]
+    # A row with more cells than the header may have its units in any column.
+    table.units = [it for it in table.units if not any(it[len(heading.header) :])]
+    table.notes += heading.notes()
+    return table
+
+
 def rows_of(block: Block) -> Iterator[Row]:
     """Yields the rows of a block in order, with its misfits."""
     fitting = zip(block.lines, zip(*block.columns, strict=True), strict=True)
     return merge(fitting, block.misfits, key=itemgetter(0))
-
-
-def _essence(row: Shape) -> tuple[str, ...]:
-    """Returns what must be equal in two rows of headings that say the same."""
-    texts = [written(each).lstrip("\ufeff").strip('"') for each in row.row[1]]
-    while texts and not texts[-1]:
-        texts.pop()
-    return tuple(texts)
-
-
-def has_split_number(cells: Sequence[Any]) -> bool:
-    """Returns whether the last two cells may be the halves of a number with a decimal comma."""
-    return bool(re.fullmatch(r"-?\d+,\d+", ",".join(map(written, cells[-2:]))))
 
 
 def _first_word(row: Shape) -> str:
@@ -216,13 +103,14 @@ class Body:
 
     def __init__(self, heading: Heading) -> None:
         self._heading = heading
-        self._known = set(map(_essence, heading.rows))
+        self._known = set(map(essence, heading.rows))
         # Between rows that spaces separate, a heading comes word by word.
         words = (tuple(" ".join(each.filled).split()) for each in heading.rows)
         self._known.update(each for each in words if len(each) > len(heading.header))
         self._titles = {heading.title(it) for it in heading.titles if not it.hides_readings}
         labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
         self._title_words = set(map(_first_word, labels)) - {""}
+        self._has_dated_title = any(each.is_date_line for each in heading.titles)
         self._label = labels[-1] if labels else None
         self._names = set(map(folded, heading.header)) - {""}
         self._waiting: list[Shape] = []
@@ -298,7 +186,7 @@ class Body:
         if block.misfits or not block.lines:
             return False
         if heading.anchor is None:
-            return not heading.key or not any(heading.key in each for each in block.columns)
+            return not heading.key or all(map(heading.names.isdisjoint, block.columns))
         if heading.anchor.column >= len(block.columns):
             return False
         cells = block.columns[heading.anchor.column]
@@ -317,7 +205,7 @@ class Body:
     def _put(self, row: Shape, kind: str) -> None:
         if kind:
             self._remarks.append((row.row, kind))
-        elif row.is_date_line and not self._heading.is_dated:  # for the reader of times
+        elif self._is_day(row):  # for the reader of times
             cells = [" ".join(row.filled), *[""] * (len(self._heading.header) - 1)]
             self._rows.append((row.line, cells))
         else:
@@ -329,11 +217,16 @@ class Body:
                 self._put(row, self._kind(row))
             self._waiting, self._waiting_cells, self._header = [], 0, None
 
+    def _is_day(self, row: Shape) -> bool:
+        return bool(self._heading.anchor) and not self._heading.is_dated and row.is_date_line
+
     def _kind(self, row: Shape) -> str:
         """Returns the kind of remark that a row is wherever it stands; empty if none."""
         if self._heading.anchor is None:
             return COMMENTS if row.is_rule else ""
-        if _essence(row) in self._known or self._heading.title(row) in self._titles:
+        if self._is_day(row):
+            return ""
+        if essence(row) in self._known or self._heading.title(row) in self._titles:
             return HEADINGS
         if row.is_rule or (row.is_comment and not re.match(r"#(#|[A-Z/0]+[!?]?$)", row.label)):
             return COMMENTS
@@ -352,7 +245,7 @@ class Body:
     def _is_other_data(self, row: Shape) -> bool:
         """Returns whether a row is data below a new header, with its time in another place."""
         header, own = self._header, self._heading.anchor
-        if not (header and own and row.anchor) or _essence(header) in self._known:
+        if not (header and own and row.anchor) or essence(header) in self._known:
             return False
         is_dated = row.anchor.form in (TIME, NUMERIC_TIME, own.form)
         fits = is_dated and abs(row.width - header.width) <= 1 and not SUMMARY.match(row.label)
@@ -361,11 +254,11 @@ class Body:
     def _begins_part(self, row: Shape) -> bool:
         """Returns whether the waiting rows give this row another meaning than the heading does."""
         waiting = self._waiting
-        last_header = max((it.line for it in waiting if _essence(it) in self._known), default=0)
+        last_header = max((it.line for it in waiting if essence(it) in self._known), default=0)
         for each in waiting:
             if self._kind(each) in (HEADINGS, SUMS) or each.is_rule:
                 continue
-            if each.is_date_line and not self._heading.is_dated and each.line > last_header:
+            if self._is_day(each) and not (each.line < last_header and self._has_dated_title):
                 continue
             is_title = each.line < last_header or self._is_like_title(each)
             is_title = is_title and not self._may_be_data(each)
@@ -397,10 +290,10 @@ class Body:
         """Returns whether a row has other names or units for the row below it."""
         anchor, shared = self._heading.anchor, self._names & set(map(folded, row.filled))
         if anchor is None:
-            is_in_place = row.at(self._heading.header.index(self._heading.key)) == self._heading.key
-            return _essence(row) not in self._known and (
-                len(shared) > 1 or (is_in_place and not row.has_data)
-            )
+            key = self._heading.key
+            is_in_place = (key, key) in zip(self._heading.header, row.texts, strict=False)
+            is_names = is_in_place or (len(shared) > 1 and 2 * len(shared) >= len(row.filled))
+            return is_names and not row.has_data and essence(row) not in self._known
         if len(row.filled) > 1 and row.names_times(anchor.column):
             return 2 * len(row.filled) > len(below.filled)
         numbers = [i for i, form in enumerate(below.forms) if form == NUMBER]

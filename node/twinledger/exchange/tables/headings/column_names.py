@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from twinledger.exchange.tables.cells import name_in, written
-from twinledger.exchange.tables.headings.body import Heading
+from twinledger.exchange.tables.headings.heading import Heading
 from twinledger.exchange.tables.headings.shapes import Shape
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.time_headers import names_time
@@ -64,8 +64,8 @@ def _attempts(
         if row in heading.units and 2 * row.unit_share(equal) >= 1:
             yield _joined(names, equal, [each.strip("[]()") for each in cells], "{0} [{1}]")
         elif row in heading.rows:
-            owners = [each - 1 for each in equal if not names[each] and each - 1 in every]
-            yield _joined(_spread(names) if owners else names, [*equal, *owners], cells, "{0} {1}")
+            firsts = [each - 1 for each in equal if not names[each] and each - 1 in every]
+            yield _joined(_spread(names) if firsts else names, [*equal, *firsts], cells, "{0} {1}")
         else:
             # A header of two lines has nothing above its times.
             columns = equal if row.at(0) or row.has_data else every

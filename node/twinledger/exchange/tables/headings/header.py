@@ -8,9 +8,9 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.headings.body import Heading, has_split_number
 from twinledger.exchange.tables.headings.column_names import completed_names, names_in
 from twinledger.exchange.tables.headings.header_rows import HEADING_ROWS_MAX, Above, find_data
+from twinledger.exchange.tables.headings.heading import Heading, has_split_number
 from twinledger.exchange.tables.headings.shapes import (
     NUMBER,
     TIME,

@@ -154,7 +154,11 @@ class Above:
         row, below = self._rows[index], self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
         if row.is_comment and row.has_data:
             return False
-        if len(row.filled) > self._first.width and not row.names_times(self._anchor.column):
+        if (
+            below
+            and len(row.filled) > self._first.width
+            and not row.names_times(self._anchor.column)
+        ):
             return False
         others = (it for it in below if not (self.covers(it) or it.is_rule or self.is_units(it)))
         return not any(each.is_comment for each in others) or not row.is_comment

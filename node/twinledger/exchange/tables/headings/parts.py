@@ -12,14 +12,15 @@ from typing import IO, Any, Final
 
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.tables.columns import column_in
-from twinledger.exchange.tables.headings.body import Body, HeadedTable, Heading, rows_of
+from twinledger.exchange.tables.headings.body import Body, HeadedTable, headed_table, rows_of
 from twinledger.exchange.tables.headings.header import find_heading
+from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import Shape
 from twinledger.exchange.tables.headings.titles import stated_serial
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import rows_read
 from twinledger.exchange.tables.table import BLOCK_CELLS, Block, Row, Table, quoted
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
 PARTS_MAX: Final = 10_000
 LATER_PARTS: Final = "rows after the first part"
@@ -170,7 +171,7 @@ def _spooled(spool: IO[bytes]) -> Iterator[Block]:
 
 
 def _table(first: Table, heading: Heading) -> Table:
-    own = heading.table(first.name, first.blocks, first.remarks)
+    own = headed_table(heading, first.name, first.blocks, first.remarks)
     own.separator, own.titles = first.separator, own.titles or first.titles
     return own
 
@@ -198,7 +199,18 @@ def _next_heading(
     end = next(
         (i for i in range(len(start), len(head)) if Shape(head[i]).anchor != first.anchor), None
     )
-    return find_heading(name, head[:end], replace(mapping, header_row=like[-1] if like else None))
+    with suppress_codes(Code.FILE_AMBIGUOUS):  # --header-row could answer for one part only
+        heading = find_heading(
+            name, head[:end], replace(mapping, header_row=like[-1] if like else None)
+        )
+        if last.is_confirmed or all(_fits(each, first) for each in heading.rows[:1]):
+            return heading
+    detail = f"{name}, line {start[0].line}: the heading does not fit the rows below it"
+    raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; correct it, or add --parts first")
+
+
+def _fits(header: Shape, row: Shape) -> bool:
+    return len(essence(header)) <= row.width and len(essence(row)) <= header.width
 
 
 def _left_out(table: Table, rows: Iterator[Row], kind: str) -> Iterator[Record]:

@@ -10,12 +10,13 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import Final, TextIO
 
-from twinledger.exchange.tables.headings.body import Heading
+from twinledger.exchange.tables.headings.body import headed_table
 from twinledger.exchange.tables.headings.header import (
     TITLE_ROWS_MAX,
     find_heading,
     names_a_column,
 )
+from twinledger.exchange.tables.headings.heading import Heading
 from twinledger.exchange.tables.headings.shapes import DIGITS, NUMBER, TIME, WORD, Shape
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
@@ -73,7 +74,7 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     check_width(name, len(heading.header))
     remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
     remarks.append(_REMARKS.get(separator, f'separator "{separator}"'))
-    table = heading.table(name, lambda: text.blocks(heading), remarks)
+    table = headed_table(heading, name, lambda: text.blocks(heading), remarks)
     table.separator = separator
     table.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
     if not text.has_last_line_end():

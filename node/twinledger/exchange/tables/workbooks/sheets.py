@@ -11,6 +11,7 @@ from typing import Any, Final
 from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.headings.body import headed_table
 from twinledger.exchange.tables.headings.header import find_heading
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_side_sheet
@@ -178,7 +179,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
-    table = heading.table(name, blocks, [f"sheet {argument(sheet)}"])
+    table = headed_table(heading, name, blocks, [f"sheet {argument(sheet)}"])
     if others := [each for each in book.filled if each != sheet]:
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):
