@@ -142,3 +142,16 @@ def test_the_first_rows_show_the_column_that_is_asked_about(command, file):
     header = ",".join(f"temperature {it}" for it in range(30))
     name = file(f"time,{header},lot", f"{A}{',1' * 30},0071", f"{B}{',1' * 30},12E3")
     assert "|..| 12E3" in command("import", name, "--twin", "wide", "--dry-run").stderr
+
+
+def test_files_of_different_sensors_get_one_command_that_keeps_them_apart(command, file, ledger):
+    kitchen = file(
+        "time,sensor,t,h", "2026-03-01 08:00,kitchen,20,1", "2026-03-01 08:10,kitchen,21,1"
+    )
+    rows = "2026-03-01 08:05,freezer,-18,2", "2026-03-01 08:15,freezer,-19,2"
+    freezer = file("time,sensor,t,h", *rows, name="z.csv")
+    apart, joined = commands(command("import", kitchen, freezer, "--twin", "house", "-y").stderr)
+    assert "--combine join" in joined
+    assert pasted(apart.replace("<fill in ZONE>", "UTC")).exit_code == 0
+    ledger.linearize()
+    assert [*ledger.twins.samples("house", "freezer/t").values] == [-18, -19]

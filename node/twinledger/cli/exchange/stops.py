@@ -27,6 +27,7 @@ from twinledger.exchange.questions import (
 )
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.asking.inquiries import offered, try_reading
+from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR
 from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable
@@ -57,7 +58,7 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         lines += ["", *_question_lines(inquiry)]
         if not inquiry.questions:
             lines.append(f"Nothing is open about {printable(first_few(names))}.")
-        elif table_count > 1:
+        elif table_count > 1 and all(ONE_SENSOR not in it.answers for it in inquiry.questions):
             lines.append(
                 f"This applies to {table_count:,} files. If their answers differ, such as their"
                 " twins, import each on its own."

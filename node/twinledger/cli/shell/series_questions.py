@@ -21,7 +21,7 @@ def all_questions(read: Reader, mapping: TableMapping, error: LedgerError) -> st
 
 
 def _with_own_advice(question: FileQuestion) -> FileQuestion:
-    advice = question.text.removeprefix(question.problem)
+    advice = question.advice
     named = {each.replace("-", "_") for each in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
     # Their --text takes no column.
     if named <= _KNOWN | {"text"} and not re.search(r"--text (?!or |reads )", advice):
@@ -34,7 +34,7 @@ def _with_own_advice(question: FileQuestion) -> FileQuestion:
     ]
     answers = answers or [_typed(each, True) for each in sorted(named & _KNOWN)]
     advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
-    return question._replace(text=f"{question.problem}: {advice}")
+    return question._replace(text=f"{question.problem}: {advice}", advice=advice)
 
 
 def _typed(key: str, given: object) -> str:

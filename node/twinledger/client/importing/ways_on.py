@@ -34,15 +34,15 @@ def ways_on(plan: ImportPlan, remedies: Remedies) -> tuple[FileAnswer, ...]:
 def _about_conflicts(causes: set[str], remedies: Remedies) -> list[FileAnswer]:
     if causes == {TWO_READINGS}:
         return [KEEP_BOTH, DROP_BOTH]
-    if causes != {TWO_VALUES}:
-        can_correct = all(advised_options(each) == ["correct"] for each in causes)
-        return [_SKIP, _CORRECT] if can_correct else [_SKIP]
-    columns = remedies.values(TWO_VALUES, "column")
-    answers = [_last_of(columns), DROP_BOTH]
+    if all(advised_options(each) == ["correct"] for each in causes):
+        return [_SKIP, _CORRECT]
+    columns, is_inside = remedies.values(TWO_VALUES, "column"), causes == {TWO_VALUES}
+    answers = [_last_of(columns), DROP_BOTH] if is_inside else [_SKIP]
     if summed := [*filter(is_quantity, columns)]:
         adding = FileAnswer(f"{listed(map(quoted, summed))} adds up", {"sum": summed})
         others = [each for each in columns if each not in summed]
-        answers.insert(0, together(adding, _last_of(others)) if others else adding)
+        rest = [_SKIP] if not is_inside else [_last_of(others)] if others else []
+        answers.insert(0, together(adding, *rest))
     return answers
 
 

@@ -164,7 +164,9 @@ class _Search:
             self.is_complete &= len(self.solutions) + len(choices) - index <= SOLUTIONS_MAX
             if not (is_first or self.is_complete):
                 return
-            if trial.is_read or not choice:
+            # A register's row is refused for its first bad cell, which may hide others.
+            may_hide = "id" in self._options or any("id" in each.options for each in given)
+            if (trial.is_read and not may_hide) or not choice:
                 self.solutions.append(answers)
             elif self._readings < READINGS_MAX:
                 self.explore(self.trial(answers), answers, is_likeliest=is_first)
