@@ -9,4 +9,5 @@ Read in this order: ``records``, ``sources`` (recognizes a file and picks its re
 and Parquet), ``graphs/`` (Azure Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own).
 Then ``questions`` (what a reader asks), and in ``tables/``: ``inquiries`` (finds all of them) with
 ``foresight``, ``first_rows`` (shown beside them) and ``siblings`` (answers within a package).
+``option_kinds`` says how the options for tables combine.
 """

@@ -9,7 +9,8 @@ from typing import Any, Final, cast
 import click
 
 from twinledger.cli.shell.options import FILE, Command
-from twinledger.exchange.tables.mapping import REPEATABLE, TableMapping
+from twinledger.exchange.option_kinds import REPEATABLE
+from twinledger.exchange.tables.mapping import TableMapping
 
 _HELP: Final = {
     "sheet": ("NAME", "The sheet of a spreadsheet."),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from typing import Any
 
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.staging import StagedSeries
@@ -45,5 +46,5 @@ def _converted(
                 yield "  stored as", unit, _labels(values), ""
 
 
-def _labels(values: Iterable[object]) -> str:
+def _labels(values: Iterable[Any]) -> str:
     return ", ".join(value_label(each, 20) for each in values)

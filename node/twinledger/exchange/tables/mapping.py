@@ -10,6 +10,7 @@ from datetime import date, tzinfo
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TypeAlias
 
+from twinledger.exchange.option_kinds import BY_KIND_OF_TABLE, REPEATABLE
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming, replace_file
 from twinledger.ledger.deferred import deferred
@@ -172,7 +173,7 @@ class TableMapping:
 
     def only_for(self, kind: Literal["samples", "registers", "relationships"]) -> list[str]:
         """Returns the names of the given options that only one kind of table takes."""
-        return [key for key in _BY_KIND_OF_TABLE[kind] if getattr(self, key) != _DEFAULTS[key]]
+        return [key for key in BY_KIND_OF_TABLE[kind] if getattr(self, key) != _DEFAULTS[key]]
 
     def given(self) -> dict[str, Any]:
         """Returns the options that are given, by name."""
@@ -182,17 +183,6 @@ class TableMapping:
 
 _DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
 TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
-REPEATABLE: Final = frozenset(key for key, default in _DEFAULTS.items() if default == ())
-ADDED_UP: Final = REPEATABLE - {"time", "column", "table"}
-"""An answer adds to these. It replaces the three that select, since it may have to narrow them."""
-_BY_KIND_OF_TABLE: Final = {
-    "samples": (
-        *("time", "twin", "twin_column", "series", "series_column", "value_column"),
-        *("tags", "quality", "good", "group_by", "convert", "start", "step", "intervals"),
-    ),
-    "registers": ("id", "model", "model_column", "relate"),
-    "relationships": ("source_column", "name_column", "target_column", "relationship"),
-}
 
 
 def _converted(key: str, value: object) -> Any:

@@ -2,6 +2,7 @@
 
 import io
 import pickle
+from dataclasses import fields
 from functools import partial
 
 import pytest
@@ -132,7 +133,12 @@ def test_a_command_for_one_series_names_all_questions_and_only_its_own_options()
     assert "--text" not in error.value.detail
 
 
-@pytest.mark.parametrize("option", ["group_by", "convert"])
+@pytest.mark.parametrize(
+    "option",
+    sorted(
+        {it.name for it in fields(TableMapping) if it.default == ()} - {"time", "column", "table"}
+    ),
+)
 def test_an_answer_adds_to_the_users_own_option(option):
     assert FileAnswer("", {option: "b"}).added_to({option: ["a"]}) == {option: ("a", "b")}
 

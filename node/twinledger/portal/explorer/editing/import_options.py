@@ -5,7 +5,8 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.internal.writing import Choices, OnConflict
-from twinledger.exchange.tables.mapping import REPEATABLE, TABLE_OPTIONS, Options, TableMapping
+from twinledger.exchange.option_kinds import REPEATABLE
+from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms

@@ -1,0 +1,21 @@
+"""Which options of `TableMapping` can be repeated, and which are for only one kind of table."""
+
+from typing import Final
+
+ADDED_UP: Final = frozenset(
+    {
+        *("convert", "gap", "good", "group_by", "ignore", "label"),
+        *("number", "relate", "rename", "sum", "text", "unit"),
+    }
+)
+"""An answer adds to the values of these, and replaces those of the others."""
+REPEATABLE: Final = ADDED_UP | {"time", "column", "table"}
+"""These three select, so an answer must be able to narrow them."""
+BY_KIND_OF_TABLE: Final = {
+    "samples": (
+        *("time", "twin", "twin_column", "series", "series_column", "value_column"),
+        *("tags", "quality", "good", "group_by", "convert", "start", "step", "intervals"),
+    ),
+    "registers": ("id", "model", "model_column", "relate"),
+    "relationships": ("source_column", "name_column", "target_column", "relationship"),
+}
