@@ -39,7 +39,7 @@ def test_a_loggers_file_is_shown_and_recorded_after_a_yes(command, file, ledger)
     declined = command(*words, text="n\n")
     assert declined.exit_code == 1
     assert "2026-03-13T08:50:00Z" in declined.stdout
-    line = "3 new + 1 without a value\n  new 1 twin\n  new 3 samples in 2 series\n"
+    line = "new 3 samples in 2 series    there already 0    gaps left out 1    conflicts 0"
     assert line in declined.stdout
     assert "created empty: AHU 1/2" in declined.stdout
     assert command(*words).exit_code == 2  # nobody answers
@@ -374,3 +374,12 @@ def test_two_units_are_not_mixed_in_a_series_without_a_model(command, file, ledg
     assert "one series is in '°C' and '°F'" in command(*words).stderr
     assert command(*words, "--convert", "t=°C").exit_code == 0
     assert ledger.twins.samples("two-units", "t").values == [20, 100]
+
+
+def test_each_file_without_dates_gets_a_start_of_its_own(command, file):
+    names = [file("Time (s),a", "0,1", "1,2", name=each) for each in ("a.csv", "b.csv")]
+    done = command("import", *names, "--twin", "runs", "--zone", "UTC", "--json", "--dry-run")
+    assert {(*it["files"],) for it in json.loads(done.stderr)["commands"]} == {
+        ("a.csv",),
+        ("b.csv",),
+    }

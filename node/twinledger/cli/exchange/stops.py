@@ -123,7 +123,10 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
     has_sheet = any("sheet" in it.options for each in inquiries for it in each.questions)
     for index, each in enumerate(inquiries):
         is_affected = each.is_table or each.questions or has_sheet
-        (alike[needs[index]] if is_affected else others).append(index)
+        has_own_start = any("start" in it.options for it in each.questions)
+        (alike[str(index) if has_own_start else needs[index]] if is_affected else others).append(
+            index
+        )
     first, *rest = sorted(alike.values(), key=lambda it: bool(inquiries[it[0]].questions))
     return [first + others, *rest]
 

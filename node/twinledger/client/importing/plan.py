@@ -301,10 +301,14 @@ class ImportPlan:
         yield from self._reading_lines()
         for kind, nouns in _NOUNS.items():
             new, present = getattr(self.new, kind), getattr(self.present, kind)
-            if kind != "corrections" and (new or present):
-                series = f" in {self.series:,} series" if kind == "samples" and new else ""
-                known = f", there already {present:,}" if present else ""
-                yield f"  new {plural(new, *nouns)}{series}{known}"
+            # Scripts read these lines, so their form stays.
+            if kind == "samples" and (new or present or self.gaps or self.series):
+                line = f"  new {plural(new, 'sample')} in {self.series:,} series"
+                line += f"    there already {present:,}    gaps left out {self.gaps:,}"
+                line += f"    repeats left out {self.repeats:,}" if self.repeats else ""
+                yield f"{line}    conflicts {sum(each.count for each in self.conflicts):,}"
+            elif kind != "corrections" and (new or present):
+                yield f"  new {plural(new, *nouns)}    there already {present:,}"
         if count := self.new.corrections:
             yield f"{plural(count, 'sample')} to correct; the old values stay on the ledger:"
             yield from (f"  {each}" for each in self.corrections)
