@@ -5,9 +5,11 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import HEAD_ROWS, Block, Table, folded, listed, quoted
+from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import Code, LedgerError
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
@@ -102,6 +104,18 @@ class Columns:
     def typed(self) -> set[int | None]:
         """Returns the columns that --text or --number names, and so declares to hold values."""
         return set(map(self._table.find, (*self._mapping.text, *self._mapping.number)))
+
+    def number_equal_names(self, names: dict[int, str]) -> None:
+        """Adds its number to each column whose header an earlier one has too, or that has none."""
+        header, seen, changed = self._table.header, {""}, []
+        for index, name in names.items() if any(header[it] for it in names) else ():
+            if name in seen and name == header[index] and index not in self._names:
+                names[index] = f"{name} column {index + 1}".lstrip()
+                changed.append(quoted(names[index]))
+            seen.add(header[index] if name == header[index] else "")
+        if changed:
+            note = f"columns without a name of their own are called {listed(changed)}; see --rename"
+            self.notes.append(advising(note, "rename", weight=Weight.NOTE))
 
     def check_names(self, names: dict[int, str]) -> None:
         """Adds a doubt if a column has no name of its own."""

@@ -18,6 +18,8 @@ from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
 
 _UNITS_KEPT: Final = 9
+_CELLS_MIN: Final = 4
+_PADDED: Final = re.compile(r"0\d\d?|0+")
 _DIGITS_MAX: Final = 15
 
 
@@ -65,7 +67,10 @@ class Survey:
     """An example for each mark that may separate thousands or decimals."""
     units: dict[str, tuple[int, str]] = field(default_factory=dict)
     with_unit: int = 0
+    has_long_code: bool = False
     begins_as_text: bool = False
+    spellings: set[str] = field(default_factory=set)
+    """Up to two of its numbers."""
     code: tuple[int, str] | None = None
     version: tuple[int, str] | None = None
 
@@ -86,10 +91,13 @@ class TypeRules:
     ) -> None:
         self._table, self._style, self._doubts = table, style, doubts
         self._mark, self._strips_units = mark, strips_units
+        self.padded: dict[str, None] = {}
+        """The subjects whose first zeros are taken for padding."""
 
     def add_numeral(self, survey: Survey, numeral: Numeral, example: tuple[int, str]) -> None:
         """Adds a number to a survey, with its line and cell."""
         digits = numeral.digits
+        survey.spellings.update([digits] if len(survey.spellings) <= 1 else [])
         # 1.100.200 is more often a version or an address than a number, so it shows no mark.
         is_certain = len(numeral.marks) == 1 and ("," in digits or digits.count(".") == 1)
         is_certain |= bool(numeral.exponent) and digits.count(".") + digits.count(",") == 1
@@ -101,8 +109,9 @@ class TypeRules:
         if numeral.unit and numeral.unit not in survey.units and len(survey.units) < _UNITS_KEPT:
             survey.units[numeral.unit] = example
         code = REGISTER_CODE if self._style is Style.REGISTER else SAMPLE_CODE
-        if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
-            survey.code = example
+        if not numeral.unit and code.fullmatch(digits + numeral.exponent):
+            survey.code = survey.code or example
+            survey.has_long_code |= not _PADDED.fullmatch(digits + numeral.exponent)
         if self._style is Style.REGISTER and not numeral.unit and VERSION.fullmatch(digits):
             survey.version = survey.version or example
 
@@ -142,6 +151,14 @@ class TypeRules:
         """Some programs wrap every cell, so ="73.9" is a number. But ="0071" is a code."""
         code = survey.likely_code
         is_code = bool(code and is_marked_as_text(code[1])) and not subject.is_quantity
+        if (
+            self._style is Style.SAMPLES
+            and not self._strips_units
+            and _is_position(subject, survey)
+        ):
+            return True
+        if self._style is Style.SAMPLES and _is_serial(subject, survey):
+            return True
         if self._style is not Style.REGISTER:
             return is_code and survey.begins_as_text and not survey.decimal_marks
         # A property has no place for the currency of $5.
@@ -155,7 +172,9 @@ class TypeRules:
             return
         (line, cell), label = code, subject.label
         is_measured = subject.is_quantity or (self._style is Style.SAMPLES and survey.decimal_marks)
-        if not is_measured or len(cell.strip()) > _DIGITS_MAX:
+        if not is_measured and self._style is Style.SAMPLES and _is_padded(survey):
+            self.padded[label] = None
+        elif not is_measured or len(cell.strip()) > _DIGITS_MAX:
             self._doubts.add(
                 f"{quoted(cell)} may be a code or a number: add --text {label} or --number {label}",
                 "text number",
@@ -241,6 +260,22 @@ class TypeRules:
                     ),
                 )
         return mark or next(iter(survey.doubtful_marks), ".")
+
+
+def _is_padded(survey: Survey) -> bool:
+    """Loggers pad short numbers, such as a direction of 045."""
+    return not survey.has_long_code and survey.counts[Kind.NUMBER] >= _CELLS_MIN
+
+
+def _is_serial(subject: Subject, survey: Survey) -> bool:
+    is_constant = len(survey.spellings) == 1 and survey.counts.total() >= _CELLS_MIN
+    return is_constant and survey.has_long_code and not subject.is_quantity
+
+
+def _is_position(subject: Subject, survey: Survey) -> bool:
+    """The W after a longitude is no watt, and a bare number would lose its sign."""
+    is_named = re.search(r"(?i)\b(lat|lon|breite|länge)", subject.name.replace("_", " "))
+    return bool(survey.units and is_named) and {it.lstrip("°") for it in survey.units} <= {*"NSEWO"}
 
 
 def _mark_answers(cell: str, marks: str) -> list[FileAnswer]:

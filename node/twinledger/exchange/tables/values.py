@@ -142,7 +142,8 @@ class ValueReader:
     def read(self, key: Hashable, cells: Sequence[Any]) -> tuple[list[Any], bool]:
         """Returns the value or the `Fault` of each cell, and whether there may be a fault."""
         if self._formats is None and self._style is not Style.REGISTER:
-            is_text = self._subject_of(key).forced is Kind.WORD
+            subject = self._subject_of(key)
+            is_text = subject.forced is Kind.WORD or subject.is_state
             if not is_text and (result := self._numbers(cells, self._mark)):
                 return result
         if self._formats is None:
@@ -313,6 +314,9 @@ class ValueReader:
             formats[key] = _ValueFormat(Kind.NUMBER, mark, unit=unit)
         if not self._mark and any(each.mark == "," for each in formats.values()):
             self.remarks.append("decimal comma")
+        if padded := listed(self._rules.padded):
+            note = f"read as numbers without their first zeros, which --text keeps: {padded}"
+            self.notes.append(advising(note, "text", weight=Weight.NOTE))
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
         has_units = any(each.units for key, each in surveys.items() if kinds[key] is Kind.WORD)
         if texts and (self._style is Style.SAMPLES or has_units):

@@ -77,7 +77,6 @@ def test_lines_keep_their_numbers_across_blocks(tmp_path, monkeypatch):
         ("a" * 3_000_000, Code.FILE_TOO_LARGE, "the limit of a line"),
         (CLEAN + f"{T2},{'7' * 200_000}\n", Code.FILE_TOO_LARGE, "131,072 characters"),
         (f"when,a\nat,b\n{T1},1\n", Code.FILE_AMBIGUOUS, "--header-row"),
-        (f"time,a,a\n{T1},1,2\n", Code.FILE_AMBIGUOUS, "columns 2 and 3 are both called 'a'"),
         (f"{T1},1\n", Code.FILE_AMBIGUOUS, "--series NAME"),
     ],
     ids=lambda each: str(each)[:20],

@@ -105,6 +105,7 @@ def test_a_header_that_would_shift_the_names_gives_no_samples(tmp_path, header):
         (",East,,West,\ntime,T,RH,T,RH", ["East T", "East RH", "West T", "West RH"]),
         (",Temp,Hi,Low,\nTime,Out,Temp,Temp,Rain", ["Temp Out", "Hi Temp", "Low Temp", "Rain"]),
         ("time,DO,DO,pH,ORP\n,%,mg/L,,mV", ["DO [%]", "DO [mg/L]", "pH", "ORP"]),
+        ("time,a,a,b,", ["a", "a column 3", "b", "column 5"]),
         ("time,NO,Flag,CO,Flag", ["NO", "NO Flag", "CO", "CO Flag"]),
     ],
 )
@@ -119,6 +120,7 @@ def test_columns_of_one_name_are_told_apart(tmp_path, heading, names):
     [
         "\nExample Waterworks, 2026",
         "END,,\n",
+        "-----BEGIN SIGNATURE-----\n6o7+qJM2k5\n",
         "Minimum,1.5,20\nMaximum,2.5,21\n",
         "\nLevel: above the weir (mm)\nExported,2026-03-02\n",
     ],
@@ -241,3 +243,31 @@ def test_a_further_header_of_a_register_needs_no_column_of_ids_to_be_noticed(tmp
     text = "Tag,Maker,Room\nP-1,KSB,Room\nName,Room,Maker\nP-2,Hall,Wilo\n"
     with refused(Code.FILE_AMBIGUOUS, "line 3: the heading changes"):
         read(tmp_path, text, id="Tag")
+
+
+@pytest.mark.parametrize(
+    "title", ["Air handling unit F", "Display unit: °F", "Unit: min", "Unit: kWh"]
+)
+def test_a_title_about_something_else_gives_no_unit(tmp_path, title):
+    read(tmp_path, f"{title}\ntime,Level,Temp\n{DATA}", twin="p")
+    assert units(tmp_path, column="Temp") == [None]
+
+
+def test_a_titles_unit_outlasts_a_restart(tmp_path):
+    read(tmp_path, f"Unit: °F\ntime,a\n{T1},1\nRestart\ntime,a\n{T2},2\n", twin="p", parts="join")
+    assert units(tmp_path, parts="join") == ["degreeFahrenheit"] * 2
+
+
+def test_a_dated_setting_is_no_sample(tmp_path):
+    text = f"since:;Height:\n01.01.1952;140,48\nFormat:;short\nValues:\n{T1};1\n{T2};2\n"
+    assert read(tmp_path, text, twin="p", series="a").values == [1, 2]
+
+
+def test_a_longitude_keeps_its_side(tmp_path):
+    assert read(tmp_path, f"time,Longitude\n{T1},13.4 W\n", twin="p").values == ["13.4 W"]
+
+
+@pytest.mark.usefixtures("blocks")
+def test_flags_that_begin_with_a_digit_are_all_texts(tmp_path):
+    text = f"time,Flag\n{T1},1\n{T1},A\n{T2},B\n"
+    assert read(tmp_path, text, twin="p").values == ["1", "A", "B"]

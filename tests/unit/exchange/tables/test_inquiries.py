@@ -30,7 +30,6 @@ TABLES = {
     "sensors": (f"time,where,a\n{A},in,1\n{A},out,2\n{B},in,1\n{B},out,2\n", KNOWN),
     "sensors without a twin": (f"time,where,a\n{A},in,1\n{A},out,2\n", {}),
     "two times": (f"sent,seen,a\n{A},{B},1\n{B},{C},2\n", KNOWN),
-    "one name twice": (f"time,a,a\n{A},1,2\n", KNOWN),
     "no header": (f"{A},1\n{B},2\n", KNOWN),
     "a twin twice": (f"time,twin,a\n{A},fan,1\n", KNOWN),
     "two columns of values": (f"time,tag,a,b\n{A},x,1,2\n", KNOWN | {"series_column": "tag"}),

@@ -73,6 +73,10 @@ def forty(header, labels, jump):
         ("weather_station", ["Oslo"] * 20 + ["Rome"] * 20, 0),
         ("sensor", ["NA", "EU"] * 20, 0),
         ("depth", ["10 cm", "50 cm"] * 20, 0),
+        ("node", [0, 1] * 20, 0),
+        ("meter", [10023451] * 20 + [10023452] * 20, 0),
+        ("product", ["diesel", "petrol"] * 20, 9),
+        ("Thema", ["Dach", "Flur", "Flur", "Dach", "Flur"] * 8, 0),
         ("wing", ["N", "S"] * 20, 0),
         ("wo", ["Büro"] * 20 + ["Truhe"] * 20, -38),
     ],
@@ -85,10 +89,10 @@ def test_sensors_at_different_times_are_noticed(tmp_path, header, labels, jump):
 @pytest.mark.parametrize(
     ("header", "labels", "jump"),
     [
-        ("batch", ["a", "b"] * 20, 9),
+        ("batch", ["a"] * 20 + ["b"] * 20, 9),
         ("Sorte", ["Pils"] * 20 + ["Bock"] * 20, 0),
         ("site", range(400, 440), 0),
-        ("pump", [0, 1] * 20, 9),
+        ("pump", [0, 0, 1, 1] * 10, 9),
     ],
 )
 def test_the_context_of_one_sensor_needs_no_option(tmp_path, header, labels, jump):

@@ -170,7 +170,8 @@ class Body:
         is_footer, line = False, self._last_line
         for row in self._waiting:
             kind = self._kind(row)
-            if not kind and not self._may_be_data(row):
+            is_text = is_footer and row.forms == DIGITS and not row.hides_readings
+            if not kind and (is_text or not self._may_be_data(row)):
                 is_apart = row.line > line + 1 or row.width not in self._heading.widths
                 is_apart |= row.label.startswith(("$", "*", "<"))
                 is_footer = is_footer or is_apart or len(row.filled) == 1 or row.label.endswith(":")
@@ -214,7 +215,12 @@ class Body:
     def _release(self) -> None:
         if self._waiting:
             for row in self._waiting:
-                self._put(row, self._kind(row))
+                is_message = (
+                    self._heading.is_dated
+                    and row.forms.rstrip() == WORD
+                    and not self._may_be_data(row)
+                )
+                self._put(row, self._kind(row) or COMMENTS * is_message)
             self._waiting, self._waiting_cells, self._header = [], 0, None
 
     def _is_day(self, row: Shape) -> bool:
@@ -306,7 +312,7 @@ class Body:
     def _question(self, name: str) -> LedgerError:
         new = [it for it in self.next_part if self._kind(it) != HEADINGS and not it.is_rule]
         answers = [
-            FileAnswer("each part has series of its own", {"parts": "apart"}, is_safe=True),
+            FileAnswer("each part has series of its own", {"parts": "apart"}),
             FileAnswer(
                 "columns of one name belong together",
                 {"parts": "join"},

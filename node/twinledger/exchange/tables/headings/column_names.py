@@ -42,11 +42,13 @@ def completed_names(
     every = (
         [it for it in {*equal, *values} if it < len(names)] if chosen.isdisjoint(names) else equal
     )
+    best = names
     for attempt in _attempts(heading, upper, names, equal, every):
         counts = Counter(attempt)
         if all(attempt[each] and counts[attempt[each]] == 1 for each in equal):
             return attempt
-    return names
+        best = attempt if len(counts) > len({*best}) else best
+    return best
 
 
 def _attempts(

@@ -5,7 +5,7 @@ judged by how they cover the columns that the data fills.
 """
 
 from collections.abc import Sequence
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -77,6 +77,8 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
         is_alike &= row.forms == usual.forms or not SUMMARY.match(row.label)
         is_alike &= 2 * len(row.filled) > len(usual.filled)
         has_numbers = NUMBER in row.forms
+        if not is_headed(anchor, run) and _is_setting(rows, run, usual.at(main.column)):
+            continue
         if anchor.form == NUMBER:
             is_below = run[0] > header and row.width == usual.width
             is_data = is_alike and (is_below or is_headed(anchor, run))
@@ -89,6 +91,12 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
         if is_data or (is_like_data and len(run) >= _RUN_MIN and row.forms[0] != WORD):
             return run[0], anchor
     return heaviest[0], main
+
+
+def _is_setting(rows: Sequence[Shape], run: list[int], usual_time: str) -> bool:
+    """Returns whether some rows list a setting by date, below a label such as "valid since:"."""
+    has_label = run[0] > 0 and rows[run[0] - 1].label.endswith(":")
+    return has_label and ":" in usual_time and not any(":" in it for it in rows[run[0]].texts)
 
 
 class Above:
@@ -134,9 +142,8 @@ class Above:
         """Returns the first row of data. One whose time is broken is refused, and not skipped."""
         rows = self._rows
         if header is None:
-            broken = (i for i, it in enumerate(rows) if self._is_broken_time(it))
-        else:
-            broken = (i for i in range(header + 1, len(rows)) if self._has_readings(rows[i]))
+            return len(rows) - len([*takewhile(self._is_broken_time, reversed(rows))])
+        broken = (i for i in range(header + 1, len(rows)) if self._has_readings(rows[i]))
         return next(broken, len(rows))
 
     def covers(self, row: Shape) -> bool:
@@ -152,7 +159,8 @@ class Above:
 
     def _is_in_place(self, index: int) -> bool:
         row, below = self._rows[index], self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
-        if row.is_comment and row.has_data:
+        is_setting = row.at(0).endswith(":") and len(row.filled) == len(("key", "value"))
+        if (row.is_comment and row.has_data) or (is_setting and not row.names_times(0)):
             return False
         if (
             below

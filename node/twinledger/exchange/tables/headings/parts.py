@@ -16,7 +16,7 @@ from twinledger.exchange.tables.headings.body import Body, HeadedTable, headed_t
 from twinledger.exchange.tables.headings.header import find_heading
 from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import Shape
-from twinledger.exchange.tables.headings.titles import stated_serial
+from twinledger.exchange.tables.headings.titles import stated_sensor, unit_titles
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import rows_read
 from twinledger.exchange.tables.table import BLOCK_CELLS, Block, Row, Table, quoted
@@ -95,7 +95,7 @@ def _label(heading: Heading, number: int, labels: dict[str, object]) -> str:
     titles = [heading.title(each).strip("#/*-=: ") for each in rows]
     text = " ".join(" ".join(titles).replace("/", " ").split())
     if len(text) > _LABEL_MAX:
-        text = stated_serial(titles) or f"part {sha256(text.encode()).hexdigest()[:8]}"
+        text = stated_sensor(titles) or f"part {sha256(text.encode()).hexdigest()[:8]}"
     own = titles, [each.texts for each in heading.rows]
     return text if text and labels.setdefault(text, own) == own else f"{text} part {number}".strip()
 
@@ -173,6 +173,15 @@ def _spooled(spool: IO[bytes]) -> Iterator[Block]:
 def _table(first: Table, heading: Heading) -> Table:
     own = headed_table(heading, first.name, first.blocks, first.remarks)
     own.separator, own.titles = first.separator, own.titles or first.titles
+    if not unit_titles(own.titles) and own.header == first.header:
+        own.titles = [
+            *own.titles,
+            *(
+                it
+                for it in first.titles
+                if not stated_sensor([it]) and (unit_titles([it]) or it in own.header)
+            ),
+        ]
     return own
 
 

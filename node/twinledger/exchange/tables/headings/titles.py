@@ -5,11 +5,19 @@ from typing import Final
 
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.unit_names import is_temperature, read_unit
+from twinledger.inputs.units import conversion
 from twinledger.ledger.patterns import lazy_pattern
 
 _UNIT: Final = lazy_pattern(
     r"(?i)(.{0,60}?)(?<![^\W_])(?:units?|einheit|unit[eé]s?|unidad|eenheid)(?:name|symbol)?"
-    r"[\s:=]+(\S.{0,25})"
+    r"(?:\s{0,40}[:=]\s{0,40}|\s{1,40}(?=\S\S))(\S.{0,25})"
+)
+"""A lone letter needs a colon, or "Air handling unit F" would be in Fahrenheit."""
+_OF_ALL: Final = ("", "ts", "data", "value", "measurement")
+_TEMPERATURE: Final = lazy_pattern(r"temp|dew ?point|taupunkt")
+_NAME: Final = lazy_pattern(
+    r"(?im)^\W{0,4}(?:station|sensor|logger|device|meter|site|location)(?:[ _]?name)?"
+    r" ?[:=] ?(\w.{0,39})"
 )
 _LEGEND: Final = lazy_pattern(r"\W{0,4}(\S{1,40}?)\s{0,40}[:=\s].{0,200}[(\[]([^][()]{1,25})[)\]]")
 _SERIAL: Final = lazy_pattern(
@@ -19,41 +27,40 @@ _SERIAL: Final = lazy_pattern(
 )
 
 
-def stated_serial(titles: Sequence[str]) -> str:
-    """Returns the first serial number in some titles; empty if none."""
-    match = _SERIAL.search("\n".join(titles))
-    return match[1] if match else ""
+def stated_sensor(titles: Sequence[str]) -> str:
+    """Returns the serial numbers and the names of sensors in some titles; empty if none."""
+    text = "\n".join(titles)
+    return " ".join(dict.fromkeys([*_SERIAL.findall(text), *_NAME.findall(text)]))
 
 
-def stated_units(titles: Sequence[str], headers: Mapping[int, str]) -> dict[int, str]:
-    """Returns the known units that titles give to some columns of numbers, where they agree."""
-    units: dict[int, set[str]] = {}
-    for index, unit in _statements(titles, {words(it): i for i, it in headers.items() if it}):
-        units.setdefault(index, set()).add(unit)
-    return {i: min(it) for i, it in units.items() if len({*map(read_unit, it)}) == 1}
+def unit_titles(titles: Sequence[str]) -> list[str]:
+    """Returns the titles that state a known unit, other than one of time."""
+    matches = filter(None, map(_UNIT.fullmatch, titles))
+    return [it[0] for it in matches if read_unit(it[2]) and not conversion(it[2], "second")]
 
 
-def _statements(titles: Sequence[str], columns: Mapping[str, int]) -> Iterator[tuple[int, str]]:
-    temperatures = [index for name, index in columns.items() if name.startswith("temp")]
+def stated_units(titles: Sequence[str], headers: Mapping[int, str]) -> dict[int, tuple[str, str]]:
+    """Returns for some columns of numbers the unit that the titles agree on, and one such title."""
+    units: dict[int, dict[str | None, tuple[str, str]]] = {}
+    columns = {words(header) or str(index): index for index, header in headers.items()}
+    for indexes, unit, title in _statements(titles, columns):
+        for each in indexes:
+            units.setdefault(each, {})[read_unit(unit)] = unit, title
+    return {index: min(each.values()) for index, each in units.items() if len(each) == 1}
+
+
+def _statements(
+    titles: Sequence[str], columns: Mapping[str, int]
+) -> Iterator[tuple[list[int], str, str]]:
+    temperatures = [index for name, index in columns.items() if _TEMPERATURE.search(name)]
     for above, title in zip(["", *titles], titles, strict=False):
-        if (match := _UNIT.fullmatch(title)) and read_unit(unit := match[2]):
-            subject = words(match[1]) or words(above)
-            if subject in columns:
-                yield columns[subject], unit
-            elif len(columns) == 1 and words(match[1]) in (
-                "",
-                "ts",
-                "data",
-                "value",
-                "measurement",
-            ):
-                yield from ((each, unit) for each in columns.values())
-            elif is_temperature(unit):
-                yield from ((each, unit) for each in temperatures)
-        elif (
-            (match := _LEGEND.fullmatch(title))
-            and words(match[1]) in columns
-            and match[2][1:]
-            and read_unit(match[2])
-        ):
-            yield columns[words(match[1])], match[2]
+        if unit_titles([title]) and (match := _UNIT.fullmatch(title)):
+            subject, unit = words(match[1]), match[2]
+            if (own := subject or words(above)) in columns:
+                yield [columns[own]], unit, title
+            elif len(columns) == 1 and subject in _OF_ALL:
+                yield [*columns.values()], unit, title
+            elif is_temperature(unit) and (subject in _OF_ALL or subject.startswith("temp")):
+                yield temperatures, unit, title
+        elif (match := _LEGEND.fullmatch(title)) and match[2][1:] and read_unit(match[2]):
+            yield [columns[it] for it in [words(match[1])] if it in columns], match[2], title

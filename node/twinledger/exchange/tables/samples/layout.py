@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.headings.shapes import (
     NUMBER,
@@ -13,7 +14,7 @@ from twinledger.exchange.tables.headings.shapes import (
     form_of,
     is_unit,
 )
-from twinledger.exchange.tables.headings.titles import stated_serial, stated_units
+from twinledger.exchange.tables.headings.titles import stated_sensor, stated_units, unit_titles
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.qualities import take_quality
 from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
@@ -23,6 +24,7 @@ from twinledger.exchange.tables.times.time_columns import take_times
 from twinledger.exchange.tables.times.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.digits import SAMPLE_CODE
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
 
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
@@ -99,12 +101,16 @@ def find_layout(
             has_values=bool(chosen),
         )
     units = _take_units(table, columns, layout)
-    if not is_from_mirror(table):
+    if one_series is not None and not chosen and layout.series is None:
+        index = columns.take_usual(folded(one_series), "value")
+        chosen = {} if index is None else {index: one_series}
+    # For one series, its column comes first: no answer about sensors may choose another.
+    if not is_from_mirror(table) and (chosen or one_series is None):
         _take_sensors(table, first, columns, mapping, layout, doubts, chosen, one_series)
     if layout.series is not None:
         _take_long_values(table, columns, layout, chosen, doubts)
     else:
-        _take_wide_values(columns, layout, chosen, one_series)
+        _take_wide_values(columns, layout, chosen)
         if not mapping.column and not (mapping.value_column and mapping.series):
             _check_own_times(table, layout, doubts)
         _name_series(table, columns, mapping, layout, doubts, one_series)
@@ -113,15 +119,31 @@ def find_layout(
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
     layout.units = _units_by_value(table, columns, layout, units)
-    if table.titles:
-        numeric = columns.mostly(numeral_of, layout.values)
-        plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
-        layout.stated_units = stated_units(
-            table.titles, {i: table.header[i] for i in plain or numeric}
-        )
-        layout.sensor += (("", serial),) if (serial := stated_serial(table.titles)) else ()
+    _read_titles(table, columns, layout)
     layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
+
+
+def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
+    """Takes the sensor and the units that the titles state, whichever columns are chosen."""
+    if not table.titles:
+        return
+    layout.sensor += (("", name),) if (name := stated_sensor(table.titles)) else ()
+    others = sorted({*range(len(table.header))} - {*layout.times})
+    numeric = (
+        columns.mostly(numeral_of, others) if layout.series is None and not layout.groups else []
+    )
+    plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
+    stated = stated_units(table.titles, {i: table.header[i] for i in plain or numeric})
+    bare = [it for it in layout.values if not table.unit(it) and it not in layout.units]
+    layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
+    used = [f"{table.label(it)} by {quoted(stated[it][1])}" for it in layout.stated_units]
+    layout.notes += [f"the titles give units to {listed(used)}"] if used else []
+    placed = {title for _, title in stated.values()}
+    unplaced = [each for each in unit_titles(table.titles) if each not in placed]
+    if unplaced and len(used) < len(bare):
+        note = f"the title {quoted(unplaced[0])} names no column; --unit COL=UNIT applies it"
+        layout.notes.append(advising(note, "unit", weight=Weight.NOTE))
 
 
 def _is_time(cell: str) -> bool:
@@ -254,12 +276,7 @@ def _take_long_values(
         )
 
 
-def _take_wide_values(
-    columns: Columns, layout: Layout, chosen: dict[int, str], one_series: str | None
-) -> None:
-    if one_series is not None and not chosen:
-        index = columns.take_usual(folded(one_series), "value")
-        chosen = {} if index is None else {index: one_series}
+def _take_wide_values(columns: Columns, layout: Layout, chosen: dict[int, str]) -> None:
     if not chosen and len(columns.free) > 1:
         layout.unused = columns.mostly(looks_like_time, columns.free)
         for each in layout.unused:
@@ -309,6 +326,7 @@ def _name_series(
                 answers=[FileAnswer("name the series", {"series": "NAME"}, "NAME")],
             )
         else:
+            columns.number_equal_names(layout.values)
             columns.check_names(layout.values)
         plain = [i for i, it in layout.values.items() if VALUE.fullmatch(words(it))]
         if (

@@ -179,6 +179,7 @@ class SampleReader:
         for key, rows in self._series_in(block):
             if key.column not in plain:
                 is_free = rows is not None and not self._types.has_texts
+                is_free = is_free and not self._types.subject(key).is_state
                 cells = block.columns[key.column]
                 plain[key.column] = self._values.read_plain(cells) if is_free else None
             yield from self._run(key, block, rows, times_us, plain[key.column])

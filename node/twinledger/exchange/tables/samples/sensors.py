@@ -40,7 +40,8 @@ _SENSOR: Final = (
     r"|site|logger|probe|node|port|chamber|location|room|raum|zone|region|area|plant|building|well"
     r"|inverter|turbine|machine|pump|line|host|point|serial|mpan|mprn|nmi|mac|subject|patient|ort"
     r"|standort|capteur|compteur|estacion|stazione|city|country|depth|height|phase|register"
-    r"|vehicle|truck|fridge|freezer|slave|address|account|tank|plot|animal|instrument)"
+    r"|vehicle|truck|fridge|freezer|slave|address|account|tank|plot|animal|instrument"
+    r"|topic|(dev ?)?eui|imei|receiver|contador)"
 )
 _NAMING: Final = lazy_pattern(rf"(.* )?({_SENSOR}( ?{_ID})?|id|name|identifier|ean( code)?)|source")
 _ENDS_IN_SENSOR: Final = lazy_pattern(rf"(.* )?{_SENSOR}( ?{_ID})?")
@@ -61,6 +62,7 @@ _STATE_CELL: Final = lazy_pattern(
     r"|manual|run(ning)?|stop(ped)?|standby|(in)?active|logged|calm|\W+"
     r"|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?"
 )
+_SERIAL: Final = lazy_pattern(r"\d{7,}")
 _COMPASS: Final = lazy_pattern(r"[NSEWO]{1,3}")
 _READINGS_MAX: Final = 4
 _ROWS_MIN: Final = 20
@@ -185,7 +187,9 @@ class SensorSearch:
         if self._table.unit(index) and not is_mere_word(self._table.unit(index)):
             return False
         if self._is_named(index):
-            return 2 * len({*cells}) <= len(cells) and "0" not in cells
+            return (
+                takes_turns([*pairwise(cells)]) if "0" in cells else 2 * len({*cells}) <= len(cells)
+            )
         are_whole = is_first and all(map(str.isdecimal, cells)) and "0" not in cells
         return are_whole and takes_turns([*pairwise(cells)])
 
@@ -200,13 +204,21 @@ class SensorSearch:
         if may_name_values and self._is_quantity(index):
             return _Role.SENSOR
         if not survey.changes[index] or (
-            len(counts.keys() - {""}) == 1 and not survey.clashes[index]
+            len(counts.keys() - {""}) == 1 and not (is_named or survey.clashes[index])
         ):
             if may_name_values and len(self._headers) == len(("name", "value")):
                 return _Role.POSSIBLE  # the next file may have another
             is_name = is_label or SAMPLE_CODE.fullmatch(max(counts, default=""))
             return _Role.ONE_NAME if is_named and is_name and len(counts) == 1 else _Role.VALUE
         is_row_id = header == "id" and len(counts) == counts.total()
+        is_restless = is_state and 3 * survey.changes[index] > survey.rows >= _ROWS_MIN
+        if (
+            is_restless
+            and not _is_state("", counts)
+            and not _is_unique(counts)
+            and survey.jumps(index)
+        ):
+            return _Role.POSSIBLE  # such as the products of a filling station
         if is_state or is_row_id or (_is_unique(counts) and not is_named):
             return _Role.LAST_RESORT if survey.shares_times(index) else _Role.VALUE
         return self._changing_role(survey, index, is_named=is_named)
@@ -220,9 +232,15 @@ class SensorSearch:
             return _Role.LIKELY
         has_clashes = 50 * survey.clashes[index] > survey.rows
         if is_text:
-            may_name = not is_long or has_clashes or survey.cycles(index) or survey.jumps(index)
+            returns = 5 * survey.changes[index] > survey.rows
+            may_name = not is_long or has_clashes or returns or survey.jumps(index)
         else:
-            may_name = (is_named and (has_clashes or survey.cycles(index))) or survey.jumps(index)
+            counts = survey.texts(index)
+            are_serials = _ROWS_MIN * len(counts) <= survey.rows and all(
+                map(_SERIAL.fullmatch, counts)
+            )
+            may_name = is_named and (has_clashes or are_serials or survey.cycles(index))
+            may_name = may_name or survey.jumps(index)
         return _Role.POSSIBLE if may_name else _Role.VALUE
 
 

@@ -125,7 +125,8 @@ def _is_aligned(lines: Sequence[str], separator: str) -> bool:
         spaced = Shape((0, cells_in(line))).forms
         other = Shape((0, [unwrapped(it.strip()).strip('"') for it in line.split(separator)])).forms
         numbers = spaced.count(NUMBER)
-        if len(other) > 1 and (TIME in other or (NUMBER in other and DIGITS not in other[:1])):
+        is_split = other.count(NUMBER) > numbers or (NUMBER in other and DIGITS not in other[:1])
+        if len(other) > 1 and (TIME in other or is_split):
             votes -= TIME in other[:1] or 2 * other.count(WORD) < len(other) or len(other) > 2  # noqa: PLR2004
         elif (
             numbers
