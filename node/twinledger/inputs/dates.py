@@ -28,7 +28,17 @@ _MONTH_NAMES: Final = (
     "januari februari maart april mei juni juli augustus september oktober november december",
     "januari februari mrt april maj juni juli augusti september oktober november december",
     "ocak şubat mart nisan may\u0131s haziran temmuz ağustos eylül ekim kas\u0131m aral\u0131k",
+    "január február március április május június július augusztus szeptember október november",
+    (
+        "ianuarie februarie martie aprilie mai iunie iulie august septembrie octombrie noiembrie"
+        " decembrie"
+    ),
+    "januari februari maret april mei juni juli agustus september oktober nopember desember",
+    "январь февраль март апрель май июнь июль август сентябрь октябрь ноябрь декабрь",
+    "января февраля марта апреля мая июня июля августа сентября октября ноября декабря",
+    "一月 二月 三月 四月 五月 六月 七月 八月 九月 十月 十一月 十二月",
 )
+"""Not Polish, Czech or Croatian: "listopad" is November in two of them and October in the third."""
 MONTHS: Final = {
     name[:length]: number
     for names in _MONTH_NAMES
@@ -38,7 +48,7 @@ MONTHS: Final = {
 }
 """The number of each month, by its names and their abbreviations in lower case."""
 YEAR_MONTHS: Final = 12
-_WORD: Final = r"[^\W\d_]{3,10}"
+_WORD: Final = r"(?:[^\W\d_]{3,10}|[^\W\d_]月)"
 _DATE: Final = (
     r"\d{4}(?:[-/年]|\. ?)\d\d?(?:[-/月]|\. ?)\d\d?[.日]?"
     r"|\d\d?(?:[-/]|\. ?)\d\d?(?:[-/]|\. ?)(?:\d{4}|\d\d)"
@@ -74,6 +84,8 @@ _RESPELLINGS: Final = [
         (rf"({_YEAR})([01]\d)([0-3]\d)[-:_ ]([0-2]\d)([0-5]\d)(\d\d)", r"\1-\2-\3 \4:\5:\6"),
         (rf"({_YEAR})([01]\d)([0-3]\d)[-_ ]?(\d\d:\d\d.*)", r"\1-\2-\3 \4"),
         (rf"({_DATE})[-_T ](\d\d?)[-._](\d\d)[-._](\d\d(?:\.\d+)?(?: [ap]m)?)", r"\1 \2:\3:\4"),
+        (rf"(\d\d?|{_WORD}) ?([-/.]) (\w{{1,10}}) ?\2 ({_YEAR}\b.*)", r"\1\2\3\2\4"),
+        (rf"({_YEAR}) ?([-/.]) (\w{{1,10}}) ?\2 (\d.*)", r"\1\2\3\2\4"),
         (rf"({_DATE}),? (\d\d?) ?([ap]m)", r"\1 \2:00 \3"),
         (rf"(\d\d?:[\d:.]+(?: ?[ap]m)?),? +({_DATE})", r"\2 \1"),
         (r"(?:\w{3} )?(\w{3}) +(\d\d?) (\d\d:[\d:.]+(?: \S+)?) (\d{4})", r"\2 \1 \4 \3"),

@@ -9,8 +9,10 @@ from tests.support.exchange.tables import Reading, read
 from tests.support.ledger.refusals import refused
 from twinledger.exchange.questions import FileAmbiguous
 from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.asking.remedies import Remedies
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_arrow
+from twinledger.exchange.tables.times.reader import NO_CLOCK, NO_DAY
 from twinledger.ledger.errors import Code
 
 
@@ -52,7 +54,14 @@ def test_accounts_beside_intervals_stay_apart(table):
 
 
 @pytest.mark.parametrize(
-    ("name", "options"), [("He (ppm)", {}), ("hr", {}), ("hour", {"number": "hour"})]
+    ("name", "options"),
+    [
+        ("He (ppm)", {}),
+        ("hr", {}),
+        ("HR (bpm)", {}),
+        ("HR (avg)", {}),
+        ("hour", {"number": "hour"}),
+    ],
 )
 def test_daily_values_are_no_hours(table, name, options):
     result = table(f"date,{name},a", "2026-03-14,5,410", "2026-03-15,8,420", **options)
@@ -185,3 +194,76 @@ def test_one_start_is_not_used_for_several_tables(tmp_path, start):
             package.writestr(f"{name}.csv", f"Time (s),{name}\n0,1\n1,2\n")
     with refused(Code.FILE_AMBIGUOUS, "--table NAME"):
         list(read_source(tmp_path / "a.zip", TableMapping(twin="p", zone="UTC", start=start)))
+
+
+@pytest.mark.parametrize(
+    "day", ["17 - 六月 - 2025", "17 / 06 / 2025", "2025 - 06 - 17", "17 июня 2025", "17-iun-2025"]
+)
+def test_a_date_may_have_spaced_marks_and_a_foreign_month(table, day):
+    assert table("time,a", f"{day} 12:00:00,1", separator=",").times == ["2025-06-17T12:00:00Z"]
+
+
+def test_a_time_in_an_unknown_form_is_answered_by_a_pattern(table):
+    assert answers(table, "time,a", "2025~06~17,1", "2025~06~18,2") == [{"time_format": "PATTERN"}]
+
+
+def test_the_first_of_two_clocks_is_taken_only_if_they_nearly_agree(table):
+    def lines(tens):
+        rows = (f"2026-03-14 08:0{n}:00,2026-03-14 07:{tens}{n + 4}:4{n},1" for n in range(3))
+        return "Data_Time,Raw_Time,a", *rows
+
+    result = table(*lines(5))
+    assert clocks(result) == ["14T08:00", "14T08:01", "14T08:02"]
+    assert "nearly agree" in result.notes[-1]
+    assert len(answers(table, *lines(1))) == 2
+
+
+def test_the_answer_for_the_pairs_of_autumn_names_all_columns_of_the_time(table):
+    times = "01:30", "02:00", "02:00", "02:30", "02:30"
+    lines, remedies = ("Data,Hora,a", *(f"2025-10-26,{it},1" for it in times)), Remedies()
+    remedies.add(refusal := table(*lines, zone="Europe/Rome").refusals[0])
+    result = table(*lines, zone="Europe/Rome", **remedies.answers({refusal.cause: 4}, 1)[0].options)
+    assert clocks(result) == ["25T23:30", "26T00:00", "26T01:00", "26T00:30", "26T01:30"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Date,Time,a|2025-03-14,08:00,1|,09:00,2|2025-03-15,10:00,3,open|,11:00,4|,12:00,5",
+        "Time,a|2025-03-14,|08:00,1|09:00,2|2025-03-15,42|10:00,3|11:00,4",
+        "Time,a|2025-03-14|08:00,1|09:00,2|Saturday 15 March|10:00,3|11:00,4",
+    ],
+)
+def test_a_date_does_not_hold_past_a_line_that_may_begin_another_day(table, text):
+    result = table(*text.split("|"))
+    assert (result.values, [it.cause for it in result.refusals[-2:]]) == ([1, 2], [NO_DAY] * 2)
+
+
+def test_a_word_in_place_of_a_clock_is_quoted_as_written(table):
+    rows = (f"14.03.2026,{it},1" for it in ("08:00", "09:00", "Pause", "10:00"))
+    assert [it[1:3] for it in table("Date,Time,a", *rows).refusals] == [(NO_CLOCK, "'Pause'")]
+
+
+@pytest.mark.parametrize(
+    ("header", "row"), [("a,time,b,time", "1,{},2,{}"), ("time,a,max,time,b", "{},1,2,{},3")]
+)
+def test_times_that_may_follow_their_values_are_asked_about(table, header, row):
+    lines = header, row.format("2026-03-14 08:00", "2026-03-14 09:00")
+    results = [clocks(table(*lines, **it)) for it in answers(table, *lines)]
+    assert [(it[0], it[-1]) for it in results] == [("14T08:00", "14T09:00"), ("14T08:00",) * 2]
+
+
+def test_sensors_stay_apart_in_tables_side_by_side(table):
+    rows = (
+        f"2026-03-14 08:{n:02},{n % 2 + 1},{(20, -18)[n % 2]},2026-03-14 10:{n:02},2,3"
+        for n in range(30)
+    )
+    lines = "time,node,a,time,b,c", *rows
+    apart, values = (table(*lines, **it).series for it in answers(table, *lines))
+    assert (list(apart), len(values)) == (["p 1/a", "p 2/a", "p b", "p c"], 4)
+    assert {value for _, value in apart["p 2/a"]} == {-18}
+
+
+def test_a_single_date_holds_to_the_end_of_a_short_table(table):
+    result = table("Date,Time,a", "2025-03-14,08:00,1", ",08:10,2", ",07:55,3")
+    assert clocks(result) == ["14T08:00", "14T08:10", "14T07:55"]

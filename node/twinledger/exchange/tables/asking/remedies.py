@@ -7,6 +7,7 @@ from typing import Final
 from twinledger.exchange.questions import FileAnswer, together
 from twinledger.exchange.records import Refusal, advised_options
 from twinledger.exchange.tables.table import listed, quoted
+from twinledger.inputs.findings import Finding
 
 KEEP_BOTH: Final = FileAnswer(
     "one sensor took both readings, so record both", {"on_conflict": "write"}
@@ -21,6 +22,7 @@ _LABELS: Final = {
     "gap": "a value is missing where it says {}",
     "text": "keep {} as texts, which have no totals",
     "convert": "convert to one unit",
+    "time": "each pair in the repeated hour is in the order of time",
     "sum": "{} adds up",
     "rename": "use the model's names",
     "label": "{} is a free label, and not the model",
@@ -46,6 +48,8 @@ class Remedies:
 
     def add(self, refusal: Refusal) -> None:
         """Notes what helps with a refused cell. One such as <0.5 is a reading, and marks no gap."""
+        if isinstance(refusal.cause, Finding) and (times := refusal.cause.fields.get("time")):
+            self.offer(refusal.cause, "time", times.split("\n"))
         if not (cell := refusal.cell):
             return
         cause, options = refusal.cause, advised_options(refusal.cause)
@@ -60,7 +64,7 @@ class Remedies:
         """Returns the ways past the refusals of some causes, beside which `kept` items are fine."""
         answers: list[FileAnswer] = []
         for about_model in ("rename", "label"):
-            options = "gap", "text", "convert", "sum", about_model
+            options = "gap", "text", "convert", "sum", "time", about_model
             keeping, rest = self._keeping(counts, kept, options)
             if keeping and (answer := together(*keeping, *_skipping(rest))) not in answers:
                 answers.append(answer)

@@ -30,6 +30,7 @@ from twinledger.exchange.tables.columns import is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import SampleRows
 from twinledger.exchange.tables.samples.layout import find_layout
+from twinledger.exchange.tables.samples.reshaping import reshaped
 from twinledger.exchange.tables.samples.series import SeriesKey, SeriesTypes, picked
 from twinledger.exchange.tables.surveys import Style
 from twinledger.exchange.tables.table import (
@@ -40,8 +41,7 @@ from twinledger.exchange.tables.table import (
     unused_cells,
 )
 from twinledger.exchange.tables.times.intervals import LongTable
-from twinledger.exchange.tables.times.reader import NO_TIME, TimeReader, Times
-from twinledger.exchange.tables.times.reshaping import reshaped
+from twinledger.exchange.tables.times.reader import NO_CLOCK, NO_DAY, NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, ValueReader
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.canonical import Timestamp
@@ -141,7 +141,9 @@ class SampleReader:
     def _check_times(self, block: Block, times: Times) -> bool:
         """Returns whether a row has a time. Many rows without one need an option, not refusals."""
         causes = [cause for cause, _ in times.faults.values()]
-        if len(block.lines) > 1 and causes.count(NO_TIME) == len(block.lines):
+        if len(block.lines) > 1 and sum(map(causes.count, (NO_TIME, NO_DAY, NO_CLOCK))) == len(
+            block.lines
+        ):
             self._doubts.add(
                 f"{quoted(times.faults[0][1])} is not a time in a known form: add --time COL, or"
                 " --time-format with a pattern such as '%d.%m.%Y %H:%M'",

@@ -2,7 +2,7 @@
 
 Read in this order: ``time_columns`` (where the times are), ``reader``, ``time_parts`` with
 ``time_numbers``, ``date_order`` and ``midnights`` (what the cells mean), ``local_clocks`` with
-``stated_zones`` and ``zones`` (the zone), and ``reshaping`` with its steps: ``elapsed`` with
-``titles`` (tables without dates), ``day_sections`` (a date once a day), ``intervals`` with
-``interval_headers`` (a day in each row) and ``side_by_side`` (several times in each row).
+``stated_zones`` and ``zones`` (the zone), and the steps that reshape a table: ``elapsed`` with
+``titles`` (tables without dates), ``day_sections`` (a date once a day) and ``intervals`` with
+``interval_headers`` (a day in each row).
 """

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Any, Final
 
 from twinledger.exchange.tables.cells import written
@@ -16,12 +16,18 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.patterns import lazy_pattern
 
 _LABELLED: Final = lazy_pattern(r"(\D*[:=]|\D*)\s*(.+)")
+_MAY_NAME_DAY: Final = lazy_pattern(r"(?i)\d|\w(day|tag)\b")
 _SECTIONS: Final = "rows that give the date of those below"
+_ROWS_MIN: Final = 3
 _COLUMNS_EXAMINED: Final = 4
 
 
 def with_dates(table: Table, first: Block, mapping: TableMapping) -> tuple[Table, TableMapping]:
     """Returns the table with a date in each row and its options, or else its arguments."""
+    if len(first.lines) < _ROWS_MIN:  # rows that look like a footer come in a block of their own
+        starts = islice(table.blocks(), 2)
+        head = [it.row(i) for it in starts for i in range(min(len(it.lines), HEAD_ROWS))]
+        first = Block.of(head, len(table.header))
     heads = [list(map(written, it[:HEAD_ROWS])) for it in first.columns[:_COLUMNS_EXAMINED]]
     for clock, cells in enumerate(heads):
         digits = 2 * sum(it in heading_of(table, clock).lower() for it in ("hh", "hhmm", "hhmmss"))
@@ -52,15 +58,22 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
         day, previous_us = _section_date(table.titles[-1:] or [""]) * has_sections, 0
         for block in table.blocks():
             days, keep, remarks = [], [], list(block.remarks)
+            breaks = sorted(_breaks(block, clock, digits, has_sections=has_sections), reverse=True)
             for line, row in zip(block.lines, zip(*block.columns, strict=True), strict=True):
+                while breaks and breaks[-1] < line:
+                    day, _ = "", breaks.pop()
                 if own := _section_date(row) if has_sections else written(row[date]):
                     day, previous_us = own, 0
                 if (clock_us := _clock_us(written(row[clock]), digits)) is not None:
                     # A clock that goes back further than in autumn is of an unknown day.
                     day, previous_us = day * (clock_us >= previous_us - HOUR_US), clock_us
-                days.append(day if written(row[clock]) else own)
+                elif has_sections and not own and (written(row[clock]) or written(row[0])):
+                    day = ""  # it may be the next date, in an unknown form
+                unknown = "?" * (has_sections and clock_us is None)  # or a date would pass as 00:00
+                days.append((day or unknown) if written(row[clock]) else own)
                 keep.append(not (own and has_sections))
                 remarks += [] if keep[-1] else [((line, row), _SECTIONS)]
+            day = "" if breaks else day
             columns = [*block.columns[:date], days, *block.columns[date + 1 :]]
             yield block._replace(columns=columns, remarks=remarks).only(keep)
 
@@ -72,6 +85,17 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
         notes=notes,
         has_added_column=has_sections,
     )
+
+
+def _breaks(block: Block, clock: int, digits: int, *, has_sections: bool) -> Iterator[int]:
+    """Yields the lines that are not read, and that may have begun another day."""
+    for line, cells in block.misfits:
+        has_clock = clock < len(cells) and _clock_us(written(cells[clock]), digits) is not None
+        if not has_clock or (not has_sections and written(cells[clock - 1])):
+            yield line
+    for (line, cells), _ in block.remarks:
+        if any(_MAY_NAME_DAY.search(written(it)) for it in cells[: clock + 1]):
+            yield line
 
 
 def _clock_us(cell: str, digits: int) -> int | None:

@@ -1,7 +1,7 @@
 """Reads the columns of times of a table of samples."""
 
 import re
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Sequence
 from decimal import Decimal
 from itertools import repeat
 from operator import sub
@@ -15,12 +15,14 @@ from twinledger.exchange.tables.table import Block, Table, argument, quoted
 from twinledger.exchange.tables.time_headers import END_WORDS, words
 from twinledger.exchange.tables.times.date_order import FIRST, find_order
 from twinledger.exchange.tables.times.elapsed import ask_for_start
+from twinledger.exchange.tables.times.intervals import LongTable
 from twinledger.exchange.tables.times.local_clocks import LocalClocks
 from twinledger.exchange.tables.times.midnights import Midnights
 from twinledger.exchange.tables.times.stated_zones import NAME_AFTER_TIME
 from twinledger.exchange.tables.times.time_numbers import likely_formats
 from twinledger.exchange.tables.times.time_parts import (
     NEXT_DAY,
+    NO_DATE,
     ODD_DAY,
     TimeParts,
     clock_of,
@@ -34,11 +36,12 @@ from twinledger.inputs.dates import (
     check_pattern,
     clock_in,
     iso_times,
+    looks_like_time,
     parse_date_and_clock,
     patterned_time,
     spreadsheet_time,
 )
-from twinledger.inputs.findings import Weight
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, UNITS_NS, Time, counted_ns
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
@@ -46,12 +49,13 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 NO_TIME: Final = advising(
     "times that cannot be read; --time-format takes their pattern", "time_format"
 )
+NO_DAY: Final = "rows whose date is not certain; write it into each of them"
+NO_CLOCK: Final = "rows with something else in place of the time of day"
 SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
 REPEATED_TIME: Final = advising(
     "times in the hour that autumn repeats, where the order of the rows does not tell which of the"
-    " two is meant; add the offset to them, or give --zone an offset if the clock never changes,"
-    " or add --time COL=paired if each comes twice, in the order of time",
-    "zone time",
+    " two is meant; add the offset to them, or give --zone an offset if the clock never changes",
+    "zone",
 )
 BEYOND_DAY: Final = advising("intervals after the end of their day; check --zone", "zone")
 EARLY_TIME: Final = advising(
@@ -119,6 +123,8 @@ class TimeReader:
         self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
         self._zone = self._clocks.zone
         self._passes: dict[Hashable, int] | None = None
+        self._open_pairs: Container[Hashable] = ()
+        self._pairs_cause = ""
         self._is_started, self._setback = bool(mapping.start), ""
         self._midnight_ends_day = parts.is_marked("end")
         is_open = parts.clock_columns and not (parts.is_marked("start") or parts.is_marked("end"))
@@ -149,7 +155,7 @@ class TimeReader:
 
     def is_padding(self, block: Block, index: int, cause: str) -> bool:
         """Returns whether a row without a time is empty, or only fills up its day."""
-        if cause not in (SKIPPED_TIME, REPEATED_TIME, BEYOND_DAY):
+        if cause not in (SKIPPED_TIME, REPEATED_TIME, BEYOND_DAY, self._pairs_cause):
             return not any(map(written, block.row(index)[1]))
         cells = (written(block.columns[each][index]).lower() for each in self._values)
         zeros = "0.," if cause is BEYOND_DAY else ""
@@ -194,18 +200,29 @@ class TimeReader:
         times = Times(list(map(exact.get, texts, repeat(0))), {})
         for index, (text, key) in enumerate(zip(texts, self._keys_of(block), strict=True)):
             if text in causes:
-                times.faults[index] = causes[text], text
+                times.faults[index] = self._fault(block, index, causes[text], text)
             elif text in changing:
                 offsets = self._zone.offsets(changing[text])
                 if offsets[0] < offsets[1]:
                     times.faults[index] = SKIPPED_TIME, text
                 elif (which := self._pass_of(block.lines[index], key)) is None:
-                    times.faults[index] = REPEATED_TIME, text
+                    is_paired = (block.lines[index], key) in self._open_pairs
+                    times.faults[index] = self._pairs_cause if is_paired else REPEATED_TIME, text
                 else:
                     times.times_us[index] = changing[text] - offsets[which]
         if changing and not self._parts.is_marked("local"):
             self._check_spring(block, [local.get(each) for each in texts], times)
         return times
+
+    def _fault(self, block: Block, index: int, cause: str, text: str) -> tuple[str, str]:
+        """Returns the cause and the cell of a row without a time, which no pattern may cure."""
+        if clock_of(text.strip()):
+            return NO_DAY, text
+        for column in self._parts.clock_columns[:1] if cause is NO_TIME else ():
+            cell = written(block.columns[column][index])
+            if cell[:3].isalpha() or looks_like_time(NO_DATE.sub("", cell)):
+                return NO_CLOCK, cell
+        return cause, text
 
     def _check_spring(self, block: Block, clocks_us: Sequence[int | None], times: Times) -> None:
         """Adds a doubt if readings run through a skipped hour: all summer would be an hour off."""
@@ -353,7 +370,8 @@ class TimeReader:
             line=line,
             answers=[
                 FileAnswer(f"it is {time}", {"time_format": it}) for it, time in likely.items()
-            ],
+            ]
+            or [FileAnswer("its unit or pattern", {"time_format": "PATTERN"}, "PATTERN")],
         )
 
     def _need_zone(self, text: str, texts: Sequence[str], lines: Sequence[int]) -> None:
@@ -392,7 +410,18 @@ class TimeReader:
                 self._parts.remarks.append(
                     "the pairs of the repeated hour are in the order of time"
                 )
+            elif not isinstance(self._table, LongTable):  # whose columns no option can name
+                self._open_pairs, self._pairs_cause = hours.paired, self._cause_of_pairs()
         return self._passes.get((line, key))
+
+    def _cause_of_pairs(self) -> Finding:
+        """Its field `time` has the values of --time that keep these rows, one in each line."""
+        option = self._parts.option(self._columns[-1], "paired")[self._table.has_added_column :]
+        text = (
+            "times that come in pairs in the hour that autumn repeats; if each pair is in the order"
+            f" of time, add {' '.join(f'--time {argument(it)}' for it in option)}"
+        )
+        return Finding("", text, Weight.STOP, options="time", time="\n".join(option))
 
     def _ending_earlier(
         self, rows: Block, clocks_us: Sequence[int], repeated: set[int]

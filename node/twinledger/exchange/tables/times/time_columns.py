@@ -1,7 +1,7 @@
 """Finds the columns that hold the times of a table of samples."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise, product
 from typing import Final
@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, argument, folded
+from twinledger.exchange.tables.table import Table, argument, folded, listed
 from twinledger.exchange.tables.time_headers import (
     DATE_WORDS,
     ELAPSED_WORDS,
@@ -70,6 +70,10 @@ _SHORT_NUMBER: Final = lazy_pattern(r"-?\d{1,4}([.,]\d+)?")
 _HOUR_WORDS: Final = lazy_pattern(rf"^({HOUR_NAMES})[sn]?( ending)?$")
 _OFFSET_WORDS: Final = lazy_pattern(r"utc|gmt|tz|time|zeit")
 _LOCAL_WORDS: Final = lazy_pattern(r"\b(lo[ck]al|ortszeit)")
+_CLOCK_NOTE: Final = lazy_pattern(r"2[34]|utc|gmt|lo[ck]al|end|begin|\b(h+|\w{1,3}t)\b")
+_RATE: Final = lazy_pattern(r"\b(bpm|beats)\b")
+_DRIFT_MAX_US: Final = 600 * SECOND_US
+"""Two clocks that differ by more may be of different zones or events."""
 _ANSWERS_MAX: Final = 8
 
 
@@ -108,7 +112,8 @@ def _answer(
     table: Table, columns: Columns, times: list[int], choices: list[list[int]]
 ) -> FileAnswer:
     """Of tables side by side that have the same header for their times, it takes only one."""
-    label, options = f"it is in {table.labels(times)}", {"time": list(map(table.reference, times))}
+    options = {"time": list(map(table.reference, times))}
+    label = f"it is in {'column ' * options['time'][0].isdigit()}{listed(map(table.label, times))}"
     lasts = sorted({it[-1] for it in choices})
     is_alike = {table.header[it] for it in lasts} == {table.header[lasts[0]] or None}
     if (
@@ -247,7 +252,8 @@ class TimeFinder:
     def _holds_values(self, index: int) -> bool:
         """Returns whether an option or a unit shows that a column such as "He" is no time."""
         unit = self._table.unit(index) if self._parts[index] in ("hour", "millisecond") else ""
-        return index in self._columns.typed() or bool(read_unit(unit) and not time_unit_in(unit))
+        has_unit = self._says(_RATE, index) or bool(read_unit(unit) and not time_unit_in(unit))
+        return has_unit or index in self._columns.typed()
 
     def _first_times(self, index: int) -> list[int]:
         """Returns each reading of a column's first date."""
@@ -339,9 +345,10 @@ class TimeFinder:
             else:  # --zone may be meant for either
                 is_same = len({self._columns.cells(it)[0] for it in left}) == 1
         # Times with values between them may belong to different tables.
-        if is_same and len(left) > 1 and all(b - a == 1 for a, b in pairwise(left)):
+        are_adjacent = len(left) > 1 and all(b - a == 1 for a, b in pairwise(left))
+        if are_adjacent and (is_same or all(self._keep_pace(left[0], it) for it in left[1:])):
             left = left[:1]
-            reasons.append("the first of the columns that agree")
+            reasons.append(f"the first of the columns that {'' if is_same else 'nearly '}agree")
         if len(left) > 1:
             return rivals
         self.spare.update(rivals)
@@ -360,15 +367,29 @@ class TimeFinder:
         """Returns whether two columns differ by whole steps, and by a day at most, in each row."""
         if one not in self._dates or other not in self._dates:
             return self._is_exact(one) != self._is_exact(other)
-        pairs = list(zip(self._columns.cells(one), self._columns.cells(other), strict=False))[:20]
-        for order in ORDERS:
-            with suppress(ValueError):
-                times = [[parse_date_and_clock(it, order).clock_us for it in two] for two in pairs]
-                gaps = {a - b for a, b in times}
-                is_steady = step_us == 1 or max(gaps) - min(gaps) in (0, HOUR_US)
-                if is_steady and all(abs(it) <= DAY_US and not it % step_us for it in gaps):
-                    return True
+        for times in self._paired_times(one, other):
+            gaps = {a - b for a, b in times}
+            is_steady = step_us == 1 or max(gaps) - min(gaps) in (0, HOUR_US)
+            if is_steady and all(abs(it) <= DAY_US and not it % step_us for it in gaps):
+                return True
         return False
+
+    def _keep_pace(self, one: int, other: int) -> bool:
+        """Returns whether two clocks are close, and their distance varies by less than a step."""
+        for times in self._paired_times(one, other):
+            gaps = [a - b for a, b in times]
+            step_us = min((abs(b[0] - a[0]) for a, b in pairwise(times)), default=0)
+            is_steady = times[2:] and max(gaps) - min(gaps) < step_us  # two rows show no pace
+            if is_steady and max(map(abs, gaps)) <= _DRIFT_MAX_US:
+                return True
+        return False
+
+    def _paired_times(self, one: int, other: int) -> Iterator[list[list[int]]]:
+        """Yields the first rows' times in two columns, for each order that reads their dates."""
+        pairs = list(zip(self._columns.cells(one), self._columns.cells(other), strict=False))[:20]
+        for order in ORDERS if pairs else ():
+            with suppress(ValueError):
+                yield [[parse_date_and_clock(it, order).clock_us for it in two] for two in pairs]
 
     def _repeats(self, indexes: Sequence[int]) -> bool:
         rows = list(zip(*map(self._columns.cells, indexes), strict=False))
@@ -450,7 +471,8 @@ class TimeFinder:
         if not clocks and self._counts_through_day(date):
             return [[*date, date[-1] + 1], date]
         if len(clocks) == len(date) == 1 and self._may_be_values(date, clocks[0]):
-            is_short = len(words(self._table.header[clocks[0]])) <= len("hr")
+            name, _, rest = words(self._table.header[clocks[0]]).partition(" ")
+            is_short = len(name) <= len("hr") and not (names_time(rest) or _CLOCK_NOTE.search(rest))
             return [date] if is_short and not self._repeats(date) else [[*date, *clocks], date]
         return [[*date, it] for it in clocks] or [date]
 

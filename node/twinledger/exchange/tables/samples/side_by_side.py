@@ -2,16 +2,18 @@
 
 import re
 from bisect import bisect
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Final
 
-from twinledger.exchange.questions import Doubts
-from twinledger.exchange.tables.cells import written
+from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Block, Row, Table
+from twinledger.exchange.tables.samples.sensors import SensorSearch
+from twinledger.exchange.tables.table import Block, Row, Table, listed
 from twinledger.exchange.tables.time_headers import words
 from twinledger.exchange.tables.times.intervals import METER, LongTable
 from twinledger.exchange.tables.times.stated_zones import stated_zone
@@ -22,7 +24,7 @@ from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import Code, LedgerError
 
 _OF_ONE_TABLE: Final = frozenset(
-    {"twin_column", "series", "series_column", "value_column", "group_by", "quality", "good"}
+    {"twin_column", "series", "series_column", "value_column", "quality", "good"}
 )
 
 
@@ -39,7 +41,7 @@ def stacked(
     options = [time_option(table, each) for each in mapping.time]
     own = sorted({table.index(it, "--time") for it, marks in options if "own" in marks})
     dated = [i for i, it in enumerate(first.columns) if it and looks_like_time(written(it[0]))]
-    if not own and (mapping.time or not dated[1:]):
+    if not own and (mapping.time or mapping.group_by or not dated[1:]):
         return table, mapping
     columns = Columns(table, first, mapping, doubts)
     starts = own or [it for it in dated if it in columns.free]
@@ -48,24 +50,39 @@ def stacked(
     counters = _counters(table, columns, starts)
     for index in (*starts, *clocks, *counters):
         columns.free.pop(index, None)
+    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
+    needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
+    side = _side_of_values(table, columns, starts)
     if not own and not _are_alike(table, columns, times):
+        _ask_whose_times(table, times, "" if needs_runs else side, doubts)
         return table, mapping
+    shift = side != "before"
+    owners = {
+        it: times[min(max(bisect(starts, it) - shift, 0), len(times) - 1)] for it in columns.free
+    }
+    groups = [columns.take(each, "--group-by") for each in mapping.group_by]
     wanted = table.find(mapping.value_column or one_series or "?")
     chosen = columns.take_chosen() or ({} if wanted is None else {wanted: ""})
     is_chosen, names = bool(chosen), columns.take_rest(chosen)
-    times_of = {it: times[max(bisect(starts, it) - 1, 0)] for it in names}
+    times_of = {it: owners[it] for it in names}
     if is_chosen and len({it[0] for it in times_of.values()}) == 1:
         return table, replace(mapping, time=tuple(map(table.reference, times_of[min(names)])))
-    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
-    if len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys():
+    if needs_runs:
         if not own:
             return table, mapping
         detail = f"{table.name}: these zones or options need a run for each column of times"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose its values with --column COL")
     renamed = {table.find(column_in(table, it)[0]) for it in mapping.rename}
+    keys = {
+        it[0]: [i for i in groups if owners[i] == it or (shift and i < starts[0])] for it in times
+    }
+    declared = {*columns.typed(), *(names if is_chosen else ())}
+    _check_sensors(table, first, columns, owners, keys, declared, doubts)
     columns.check_names({i: it for i, it in names.items() if i not in renamed})
     doubts.stop_if_any()
-    notes = [f"each of the columns {table.labels(starts)} has the times of the values after it"]
+    notes = [f"each of the columns {table.labels(starts)} has the times of the values"]
+    notes[0] += f" {side or 'after'} it"
+    notes += [f"each name in {table.labels(groups)} has series of its own"] if groups else []
     notes += [f"row numbers left out: {table.labels(counters)}"] if counters else []
     units = {it: table.unit(it) for it in names}
     header = [table.reference(starts[0]), "series", "value", "unit"]
@@ -73,12 +90,14 @@ def stacked(
     def block_of(block: Block) -> Block:
         rows: list[Row] = []
         for index, name in names.items():
-            cells = zip(
-                block.lines, _texts(block, times_of[index]), block.columns[index], strict=True
+            texts, series = (
+                _texts(block, owners[index]),
+                _names(block, keys[owners[index][0]], name),
             )
+            cells = zip(block.lines, texts, series, block.columns[index], strict=True)
             rows += [
-                (at, (time, name, it, units[index]))
-                for at, time, it in cells
+                (at, (time, label, it, units[index]))
+                for at, time, label, it in cells
                 if time or written(it)
             ]
         rows += [(at, [""] * len(header)) for at in {*block.lines} - {at for at, _ in rows}]
@@ -96,6 +115,7 @@ def stacked(
         series_column="series",
         value_column="value",
         column=(),
+        group_by=(),
         ignore=(),
         rename=(),
         text=tuple(map(by_series, mapping.text)),
@@ -105,12 +125,83 @@ def stacked(
     )
 
 
+def _side_of_values(table: Table, columns: Columns, starts: Sequence[int]) -> str:
+    """Returns "before" or "after" if times have one header, and each has values on that side."""
+    headers = {words(table.header[it]) for it in starts}
+    if not starts[1:] or len(headers) > 1 or "" in headers:
+        return ""
+    places = {bisect(starts, it) for it in columns.free if columns.cells(it)}
+    if places == {*range(len(starts))}:
+        return "before"
+    return "after" if places >= {*range(1, len(starts) + 1)} else ""
+
+
+def _ask_whose_times(
+    table: Table, times: Sequence[Sequence[int]], side: str, doubts: Doubts
+) -> None:
+    if not side:
+        return
+    first, *others = ([*map(table.reference, it)] for it in times)
+    own = [f"{it[0]}=own" for it in (first, *others)]
+    doubts.add(
+        f"the time may be in the columns {listed(table.label(it[0]) for it in times)}: add --time"
+        f" COL=own for each if it has the times of the values {side} it, or else choose one with"
+        " --time COL, and its values with --column COL",
+        "time column ignore",
+        answers=[
+            FileAnswer(f"each has the times of the values {side} it", {"time": own}),
+            FileAnswer(
+                f"all values are of the time in column {first[0]}",
+                {"time": first, "ignore": [it for each in others for it in each]},
+            ),
+        ],
+    )
+    raise doubts.error()
+
+
+def _check_sensors(
+    table: Table,
+    first: Block,
+    columns: Columns,
+    owners: Mapping[int, list[int]],
+    keys: Mapping[int, list[int]],
+    declared: set[int | None],
+    doubts: Doubts,
+) -> None:
+    """Asks about columns that may name sensors. `keys` do so already, by their column of times."""
+    own = [f"{table.reference(it)}=own" for it in keys]
+    for time, indexes in groupby(owners, owners.__getitem__):
+        values = [it for it in indexes if it not in keys[time[0]]]
+        search = SensorSearch(table, columns, values, is_chosen=True)
+        sensors = search.find(first, time, keys[time[0]], declared)
+        if names := list(map(table.reference, sensors.columns)):
+            kind = "number" if sensors.are_numbers else "text"
+            doubts.add(
+                f"{table.labels(sensors.columns)} may say what each row measures: add --group-by"
+                f" COL and --time COL=own for sensors, or --{kind} COL for values",
+                f"group_by time {kind}",
+                answers=[
+                    FileAnswer("names of sensors", {"group_by": names, "time": own}),
+                    FileAnswer("values, and all rows are of one sensor", {kind: names}),
+                ],
+            )
+    doubts.stop_if_any()
+
+
+def _names(block: Block, keys: Sequence[int], name: str) -> list[str]:
+    """Returns the series of each row, after the names of its sensor."""
+    sensors = ([name_in(cell) or "-" for cell in block.columns[it]] for it in keys)
+    return list(map("/".join, zip(*sensors, [name] * len(block.lines), strict=True)))
+
+
 def _texts(block: Block, time: Sequence[int]) -> list[str]:
     dates = list(map(written, block.columns[time[0]]))
     if len(time) == 1:
         return dates
     pairs = zip(dates, map(written, block.columns[time[1]]), strict=True)
-    return [day and f"{MIDNIGHT.sub('', day[:100])} {clock or '?'}" for day, clock in pairs]
+    return [
+        f"{MIDNIGHT.sub('', day[:100])} {clock or '?'}" if day else clock for day, clock in pairs
+    ]
 
 
 def _counters(table: Table, columns: Columns, starts: Sequence[int]) -> list[int]:
@@ -138,7 +229,8 @@ def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -
     ):
         return False
     if len({headers[it] for it in starts}) == 1:
-        return bool(headers[starts[0]])
+        counts = Counter(bisect(starts, it) for it in values)
+        return bool(headers[starts[0]]) and len({*counts.values()}) == 1
     widths = {b - a for a, b in pairwise([*starts, len(headers)])}
     if len(widths) > 1 or any(headers[it - 1] in headers[it].split() for it in starts[1:]):
         return False

@@ -2,11 +2,11 @@
 
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.samples.side_by_side import stacked
 from twinledger.exchange.tables.table import Block, Table, first_block
 from twinledger.exchange.tables.times.day_sections import with_dates
 from twinledger.exchange.tables.times.elapsed import started
 from twinledger.exchange.tables.times.intervals import unfolded
-from twinledger.exchange.tables.times.side_by_side import stacked
 
 
 def reshaped(
