@@ -160,12 +160,14 @@ class Inquiry(NamedTuple):
         first_rows: The table that they are about.
         solutions: If there are few, all sets of answers with which the source can be read.
         is_table: False if it is known that the options for tables do not change its reading.
+        hints: What stops nothing, but may call for an option in the same run.
     """
 
     questions: Sequence[FileQuestion] = ()
     first_rows: FirstRows | None = None
     solutions: Sequence[Sequence[FileAnswer]] = ()
     is_table: bool = True
+    hints: Sequence[str] = ()
 
     @property
     def form(self) -> str:

@@ -52,8 +52,8 @@ unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
 # Further spellings of loggers and spreadsheets, without spaces or raised digits.
 _SPELLINGS: Final = """
-degreeCelsius °c ℃ DegC DEGC degc Celsius Celcius Cel GradC oC *C, kelvin Kelvin °K,
-degreeFahrenheit °f ℉ DegF DEGF degf oF *F Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
+degreeCelsius °c ℃ DegC DEGC degc Celsius Celcius Cel GradC oC *C 'C, kelvin Kelvin °K,
+degreeFahrenheit °f ℉ DegF DEGF degf oF *F 'F Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
 inchesOfMercury inHg, inchesOfWater inH2O, micrometre µm, nanometre nm, mile mi, hectare ha,
 second sec, microsecond µs, hour hr, day d, milligram mg, massPound lb, kilogramPerHour kg/h,
 kilogramPerSecond kg/s, kilogramPerCubicMetre kg/m3, gramPerCubicMetre g/m3,

@@ -55,7 +55,7 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         names, inquiry = [files[each] for each in sorted(group)], error.inquiries[group[0]]
         table_count = sum(bool(error.inquiries[each].questions) for each in group)
         commands += (own := [*_settling(names, inquiry, options)])
-        lines += ["", *_question_lines(inquiry)]
+        lines += ["", *_question_lines(inquiry), *map(printable, inquiry.hints)]
         if not inquiry.questions:
             lines.append(f"Nothing is open about {printable(first_few(names))}.")
         elif table_count > 1 and all(ONE_SENSOR not in it.answers for it in inquiry.questions):

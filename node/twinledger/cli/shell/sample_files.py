@@ -42,6 +42,7 @@ from twinledger.exchange.tables.table import (
     Table,
     argument,
     first_block,
+    folded,
     quoted,
 )
 from twinledger.exchange.tables.text.code_pages import WESTERN
@@ -196,6 +197,8 @@ class SampleSource:
                 if (answered := _unasked(mapping, error)) == mapping or not attempts_left:
                     raise
                 mapping = answered
+        if not self._has_earlier_column(table, mapping):
+            raise LedgerError(Code.BAD_REQUEST, "no earlier version read this column")
         how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
         how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
         how += ["cells are literal"] * is_literal
@@ -203,6 +206,21 @@ class SampleSource:
         how += [f"the time is in {argument(each)}" for each in mapping.time]
         samples.notes.insert(0, ", ".join(how))
         return samples
+
+    def _has_earlier_column(self, table: Table, mapping: TableMapping) -> bool:
+        """Returns whether the added answers leave the values where earlier versions found them.
+
+        That was the chosen column, else that named like the series or "value", else the only one.
+        """
+        if mapping.column or mapping.value_column:
+            return True
+        layout = SampleReader(table, mapping, None, self.series or "value").layout
+        taken = {*layout.times[:1], *map(table.find, (*self.mapping.ignore, *self.mapping.time))}
+        headers = ["" if i in taken else folded(it) for i, it in enumerate(table.header)]
+        for name in (folded(self.series) if layout.series is None else "", "value"):
+            if name and headers.count(name) == 1:
+                return [*layout.values] == [headers.index(name)]
+        return mapping.ignore == self.mapping.ignore
 
     @cached_property
     def plain(self) -> SampleFile | None:
@@ -373,7 +391,8 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
         return True
     words, rows = plain.words, zip(table.lines, table.texts, table.values, strict=True)
     return any(
-        line in words and unwrapped(words[line]) == text != value for line, text, value in rows
+        line in words and unwrapped(words[line]) == text != value != words[line]
+        for line, text, value in rows
     )
 
 

@@ -2,23 +2,24 @@
 
 import os
 import re
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
-from itertools import pairwise
+from itertools import pairwise, starmap
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
 from twinledger.exchange.questions import Doubts, FileAmbiguous, FileAnswer
-from twinledger.exchange.records import Loss, Note, Record, SampleRun
+from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
+from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.asking.siblings import read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.relevance import holds_data, is_description
+from twinledger.exchange.tables.relevance import holds_data, is_description, is_log
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.exchange.tables.text.encodings import unicode_form
 from twinledger.exchange.tables.workbooks.sheets import has_sheet_of_data
@@ -30,7 +31,7 @@ _START_CHARACTERS: Final = 2**18
 _ANSWERS_MAX: Final = 8
 _YEAR_US: Final = 31_556_952 * 10**6
 _OF_TOOLS: Final = "are hidden or a tool's"
-_NO_TABLES: Final = (".md", ".rst", ".py", ".r", ".toml", ".yaml", ".yml", ".ini", ".refused.csv")
+_NO_TABLES: Final = (".md", ".rst", ".py", ".r", ".toml", ".yaml", ".yml", ".ini")
 _DATE: Final = (
     r"(?<!\d)(?:YEAR(?:([-_./]?)[01]\d(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)(?!\d)"
     r"|(?<![a-z])(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?"
@@ -96,15 +97,14 @@ class Members:
         if len(self.tables) > 1:
             names = listed(argument(each.name) for each in self.tables)
             yield Note(f"{self._name}: {len(self.tables):,} tables: {names}")
-        stems = Counter(_stem(each.name) for each in self.tables)
         spans: dict[str, dict[str, tuple[int, int]]] = {}
         readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
+        prefixes = (yield from self._prefixes(readers)) if self._combine == "apart" else {}
         for member in readers:
-            prefix = _stem(member) if stems[_stem(member)] == 1 else member
             for record in self._with_own_start(read_beside_others(member, readers, self.mapping)):
                 if isinstance(record, SampleRun) and record.times_us and member:
                     if self._combine == "apart":
-                        record.series = f"{prefix} {record.series}"
+                        record.series = " ".join(filter(None, (prefixes[member], record.series)))
                     elif self._combine is None and self.mapping.twin:
                         by_member = spans.setdefault(record.series, {})
                         times_us = [*record.times_us, *by_member.get(member, ())]
@@ -114,11 +114,34 @@ class Members:
             self._check_one_sensor(series, sorted((*it, key) for key, it in by_member.items()))
         yield from self.losses()
 
+    def _prefixes(self, readers: Mapping[str, Reader]) -> Generator[Record, None, dict[str, str]]:
+        """Returns what --combine apart calls each table. Those of one sensor lose their dates."""
+        stems = Counter(map(_stem, readers))
+        prefixes = {it: _stem(it) if stems[_stem(it)] == 1 else it for it in readers}
+        groups = defaultdict[tuple[str, bool], list[tuple[int, int, str]]](list)
+        for member in readers:
+            ends, has_serial = list[int](), True
+            for record in self._with_own_start(read_beside_others(member, readers, self.mapping)):
+                if isinstance(record, SampleRun) and record.times_us:
+                    ends += record.times_us
+                    ends = [min(ends), max(ends)]
+                    has_serial &= "" in dict(record.sensor)
+                    yield Gaps(0)  # the caller may have been cancelled
+            if ends:
+                span = ends[0], ends[1], member
+                groups[_undated(*span).strip(" -_./"), has_serial].append(span)
+        for (name, has_serial), spans in groups.items():
+            is_one_log = all(starmap(_continues, pairwise(sorted(spans))))
+            # If only dates tell the tables apart, the option can mean nothing else.
+            if has_serial or (name and is_one_log and (len(groups) > 1 or len(spans) == 1)):
+                prefixes |= {member: name for _, _, member in spans}
+        return prefixes
+
     def _check_one_sensor(self, series: str, spans: Sequence[tuple[int, int, str]]) -> None:
         """Tables continue each other if their times do, and their names differ only in dates."""
         for earlier, later in pairwise(spans):
-            is_later = later[0] >= earlier[1] and later[0] > earlier[0]
-            if not is_later or _undated(*earlier) != _undated(*later):
+            is_alike = _undated(*earlier).lower() == _undated(*later).lower()
+            if not (is_alike and _continues(earlier, later)):
                 doubts = Doubts(self._name)
                 doubts.add(
                     f"{argument(earlier[2])} and {argument(later[2])} both have {quoted(series)},"
@@ -243,9 +266,14 @@ class Members:
         return holds_data(self._first_rows(member), self.mapping)
 
     def _describes(self, member: Member) -> bool:
-        name = _stem(PurePosixPath(member.name).name)
-        rows = self._first_rows(member) if member.format is Format.TEXT else ()
-        return member.name.lower().endswith(_NO_TABLES) or is_description(name, rows)
+        name = PurePosixPath(member.name).name.lower()
+        if name.endswith(".refused.csv"):  # an import's own list
+            return True
+        if not (name.endswith(_NO_TABLES) or is_description(name)):
+            return False
+        if member.format is Format.TEXT:
+            return not is_log(self._first_rows(member))
+        return not self._holds_data(member)
 
     def _first_rows(self, member: Member) -> Iterator[list[str]]:
         """Splits the start of a text roughly, without any question."""
@@ -266,6 +294,10 @@ def _stem(member: str) -> str:
     return re.sub(r"(?i)(\.[a-z]{2,7})?(\.gz|\.bz2|\.xz)?$", "", member)
 
 
+def _continues(earlier: tuple[int, int, str], later: tuple[int, int, str]) -> bool:
+    return later[0] >= earlier[1] and later[0] > earlier[0]
+
+
 def _undated(first_us: int, last_us: int, member: str) -> str:
     """Returns a name without dates near these times. Other numbers may be those of sensors."""
     years = {1970 + each // _YEAR_US + step for each in (first_us, last_us) for step in (-1, 0, 1)}
@@ -274,4 +306,4 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     margin_us = _YEAR_US // 100
     own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
     others = {str(each) for each in years if each not in own}
-    return re.sub(pattern, lambda it: it[0] if it[0] in others else "", _stem(member).lower())
+    return re.sub(f"(?i){pattern}", lambda it: it[0] if it[0] in others else "", _stem(member))

@@ -46,7 +46,7 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
         LedgerError: FILE_AMBIGUOUS, FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option.
     """
     opened = partial(open_table, path, name)
-    with asking_for_names(opened, mapping), showing_lines(path, name):
+    with asking_for_names(opened, mapping), showing_lines(path, name, mapping.encoding):
         table = opened(mapping)
         with showing_rows(table):
             yield from _records(table, mapping)

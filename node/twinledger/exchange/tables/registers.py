@@ -58,6 +58,7 @@ INCOMPLETE: Final = "relationships without a source, a name or a target"
 TAGS_MAX: Final = 1_000_000
 
 _ANSWERS_MAX: Final = 5
+_MODELS_MAX: Final = 10_000
 _OF_NAMES: Final = re.compile(r"(?i)relation|predicate|beziehung|^(type|kind|link)$")
 _LIST_MARK: Final = re.compile(r"[;,|\n]")
 _NO_NAMES: Final = (GAPS - {"nat", "nan"}) | {"-", "--", "\u2013", "\u2014"}
@@ -117,6 +118,7 @@ class RegisterReader:
         self._columns = columns = Columns(table, first_block(table), mapping, doubts)
         self._id = columns.take(id_column, "--id")
         self._model = columns.take_optional(mapping.model_column, "--model-column")
+        self._models: set[str] = set()
         self._relations = [_relation(columns, each) for each in mapping.relate]
         self._names = _Names(table, mapping, doubts)
         names = columns.take_rest(columns.take_chosen())
@@ -131,6 +133,8 @@ class RegisterReader:
         for block in table.blocks():
             ids = map(self._names.one, block.columns[self._id])
             self._names.known.update(filter(_LIST_MARK.search, ids))
+            if self._model is not None and len(self._models) < _MODELS_MAX:
+                self._models.update(map(written, block.columns[self._model]))
         for record in self._quantities.settled(self._rows):
             if isinstance(record, TwinEntry):
                 examples[1:] = [(record, record.reported)]  # before the import escapes its names
@@ -168,6 +172,21 @@ class RegisterReader:
             yield from unused_cells(self._table, block, self._columns.free)
             values = [*self._properties.read(block)]
             yield from row_by_row(self._table, block, partial(self._row, block, values))
+            yield from filter(None, map(self._stand_in, block.misfits))
+
+    def _stand_in(self, row: Row) -> RefusedTwin | None:
+        """Returns the twin in a row of the wrong width, unless it might get a wrong model."""
+        (line, cells), model = row, self._mapping.model or ""
+        if len(cells) <= max(self._id, self._model or 0):
+            return None
+        is_in_place = self._id == 0 or not model
+        if self._model is not None:  # a type that other rows have shows that nothing has shifted
+            model = self._names.one(cells[self._model])
+            is_known = bool(model) and written(cells[self._model]) in self._models
+            is_in_place = is_known and self._id <= self._model + 1
+        position, twin = Position(self._table.name, line), self._names.one(cells[self._id])
+        entry = TwinEntry(position, twin, model, is_from_table=True)
+        return RefusedTwin(entry) if twin and is_in_place else None
 
     def _row(self, block: Block, values: list[dict[int, Any]], index: int) -> Iterator[Record]:
         row = block.row(index)

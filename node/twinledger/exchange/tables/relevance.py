@@ -35,15 +35,21 @@ _BESIDE_DATA: Final = re.compile(
 )
 
 
-def is_description(name: str, rows: Iterable[Sequence[object]] = ()) -> bool:
-    """Returns whether a file is called like one that describes others, and is no plain log."""
-    if not (match := _DESCRIPTION.search(folded(name))):
-        return False
-    if match[0] == match.string or (match[0].startswith("meta") and not match.start()):
-        return True
-    forms = [Shape((0, it)).forms for it in islice(rows, _ROWS_EXAMINED) if it]
-    samples = sum(it[0] in (TIME, NUMERIC_TIME) and NUMBER in it for it in forms)
-    return not samples or 2 * samples < len(forms)
+def is_description(name: str) -> bool:
+    """Returns whether a file is called like one that describes others."""
+    return bool(_DESCRIPTION.search(folded(name)))
+
+
+def is_log(rows: Iterable[Sequence[str]]) -> bool:
+    """Returns whether rows are samples, unlike a text with dates or a list of periods."""
+    count = leading = inner = 0
+    for row in filter(None, islice(rows, _ROWS_EXAMINED)):
+        count, forms = count + 1, Shape((0, row)).forms
+        times = [i for i, form in enumerate(forms) if form in (TIME, NUMERIC_TIME)]
+        if times and row[1:] and (NUMBER in forms or TIME_OF_DAY in forms or ":" in row[times[0]]):
+            leading += times[0] == 0
+            inner += times[0] > 0 and len(times) == 1
+    return 2 * leading >= count > 0 or leading + inner >= _ROWS_OF_DATA
 
 
 def is_side_sheet(name: str) -> bool:

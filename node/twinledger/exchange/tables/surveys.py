@@ -159,11 +159,15 @@ class TypeRules:
             return True
         if self._style is Style.SAMPLES and _is_serial(subject, survey):
             return True
-        if self._style is not Style.REGISTER:
-            return is_code and survey.begins_as_text and not survey.decimal_marks
-        # A property has no place for the currency of $5.
-        has_prefix = any(PREFIXED.fullmatch(cell.strip()) for _, cell in survey.units.values())
-        return is_code or (has_prefix and not self._strips_units)
+        # A property has no place for the currency of $5, and `twin record` takes it as a text.
+        has_prefix = not self._strips_units and any(
+            PREFIXED.fullmatch(cell.strip()) for _, cell in survey.units.values()
+        )
+        if self._style is Style.REGISTER:
+            return is_code or has_prefix
+        if self._style is Style.EXACT and has_prefix:
+            return survey.with_unit == survey.counts[Kind.NUMBER]
+        return is_code and survey.begins_as_text and not survey.decimal_marks
 
     def check_codes(self, subject: Subject, survey: Survey) -> None:
         """Adds a doubt if a number may be a code, such as 0071."""

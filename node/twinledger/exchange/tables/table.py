@@ -150,7 +150,11 @@ class Table:
         if parts := list(filter(None, (form, ", ".join(of_times)))):
             remarks = {*self.remarks, *of_numbers, *self.heading_remarks, *of_times} - {NO_HEADER}
             is_plain = self.separator == "," and len(remarks) == 1  # that about the separator
-            yield Note(f"{self.name}: {'; '.join(parts)}", is_plain)
+            text = f"{self.name}: {'; '.join(parts)}"
+            if self.is_encoding_assumed:
+                text += "; if letters are wrong, add --encoding"
+                text = advising(text, "encoding", weight=Weight.NOTE)
+            yield Note(text, is_plain and not self.is_encoding_assumed)
 
     def note(self, sentence: str) -> Note:
         """Returns a note about this table, which keeps the options that the sentence advises."""

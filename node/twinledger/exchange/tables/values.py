@@ -25,6 +25,7 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.surveys import Style, Subject, Survey, TypeRules
 from twinledger.exchange.tables.table import Table, listed, quoted
+from twinledger.exchange.tables.text.wrappers import with_invisible
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
@@ -239,7 +240,7 @@ class ValueReader:
         if not text or lower in self._own_gaps:
             return GAP
         if form.is_verbatim:
-            return text
+            return written(with_invisible(cell))
         if self._style is Style.EXACT and text in ("null", "true", "false"):
             self.has_nulls |= text == "null"
             return json.loads(text)

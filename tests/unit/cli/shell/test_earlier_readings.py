@@ -48,3 +48,18 @@ def test_a_printed_text_is_read_back_as_a_table_too(text):
     cell = cell_text(text, among_numbers=False).replace('"', '""')
     raw = f'time,value\n{DAYS[0]},"{cell}"\n'.encode()
     assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == [text]
+
+
+@pytest.mark.parametrize("cells", [("4.5", "5.5"), ("hot", "cold")])
+@pytest.mark.parametrize(
+    ("header", "series"), [("freezer", "freezer"), ("value", "v"), ("sensor", "v")]
+)
+def test_an_earlier_reading_never_takes_another_column(header, series, cells):
+    rows = "".join(f"{DAYS[0]} 00:{i:02},{cells[i % 2]},-18\n" for i in range(40))
+    source = SampleSource("a", f"time,{header},setpoint\n{rows}".encode(), series=series)
+    assert not any(-18 in each.values for each in source.earlier_readings())
+
+
+def test_a_price_stays_a_text_with_options_too():
+    raw = "time,value\n{},$5\n{},$6\n".format(*DAYS).encode()
+    assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == ["$5", "$6"]

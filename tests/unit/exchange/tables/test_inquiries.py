@@ -9,7 +9,7 @@ import pytest
 
 from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.exchange.questions import Doubts, FileAnswer, together
-from twinledger.exchange.records import SampleRun
+from twinledger.exchange.records import RefusedTwin, SampleRun
 from twinledger.exchange.sources import opened_source, read_source
 from twinledger.exchange.tables.asking.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.exchange.tables.asking.sensor_names import SensorNames
@@ -198,3 +198,34 @@ def test_quantities_in_different_units_are_not_added(reader, header):
     read = reader(f"Part,Qty,{header}\ncable,4,m\nnut,2,pcs\ncable,500,mm\n")
     with pytest.raises(LedgerError, match="line 4: --sum cannot add 'm' and 'mm'"):
         try_reading(read, {"id": "Part", "sum": "Qty", "ignore": header})
+
+
+def test_parts_that_each_need_a_start_get_a_command_that_works(reader):
+    read = reader("".join(f"Run {n}\nTime (s),v\n0,1\n1,2\n2,3\n" for n in (1, 2)))
+    options = {"twin": "p", "zone": "UTC"}
+    (solution,) = inquire(read, options).solutions
+    for each in solution:
+        options = each.filled("2025-03-14").added_to(options)
+    assert options["parts"] == "first"
+    assert not try_reading(read, options).questions
+
+
+def test_an_open_header_hides_no_later_question_and_no_hint(reader):
+    rows = "".join(f"11/10/23 09:0{i},{i}A,-999,3,4\n" for i in range(9))
+    inquiry = inquire(reader(f"time,a,b\n{rows}"), {"twin": "p"})
+    assert any("with a unit (with --header-row 1)" in it.text for it in inquiry.questions)
+    assert "--gap -999" in inquiry.hints[0]
+
+
+def test_the_lines_beside_a_question_are_decoded_like_the_table(tmp_path):
+    (path := tmp_path / "a").write_bytes("time,m³/s\n".encode("cp1252") + b"2025-03-14,1,2,3\n" * 5)
+    inquiry = inquire(lambda it: read_source(path, it), {"twin": "p"})
+    assert inquiry.first_rows.rows[0] == (1, ["time,m³/s"])
+
+
+def test_a_row_of_the_wrong_width_still_names_its_twin_if_its_type_is_certain(reader):
+    read = reader("id,type,x\na,Pump,1\nb,Pump,2\nc,Pump,3,5\nd,big,Pump,4\ne,Pump,5\n")
+    records = read(TableMapping(id="id", model_column="type"))
+    assert [(it.entry.id, it.entry.model) for it in records if type(it) is RefusedTwin] == [
+        ("c", "Pump")
+    ]

@@ -15,6 +15,7 @@ from tests.support.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.exchange import packages
 from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.asking.sensor_names import SensorNames
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code
 
@@ -65,7 +66,7 @@ def test_a_packed_table_is_read_on_every_way_in_and_leaves_no_file(tmp_path, mon
 def test_each_file_of_a_package_or_folder_is_read_or_named(tmp_path):
     others = {
         "__MACOSX/._a.csv": b"\0\5",
-        "Metadaten_Geo.txt": APRIL,
+        "Metadaten_Geo.txt": b"id;height;from;to\n" + b"44;43.5;19690101;20070331\n" * 6,
         "a.refused.csv": APRIL,
         "site.csv": b"key,value\nname,Aalen\nheight,430\n",
         "index.html": b"<html>Hello",
@@ -140,7 +141,7 @@ def test_damage_and_formats_that_are_not_read_are_named(content, words):
         read(content)
 
 
-@pytest.mark.parametrize("name", ["b_with_metadata", "license_plate_counts"])
+@pytest.mark.parametrize("name", ["metadata", "README", "b_with_metadata", "license_plate_counts"])
 def test_a_log_is_read_although_its_name_has_a_word_of_descriptions(name):
     files = {"a.csv": MARCH, f"{name}.csv": APRIL}
     assert f"p {name} Temp" in read(zip_of(files), combine="apart").series
@@ -149,3 +150,19 @@ def test_a_log_is_read_although_its_name_has_a_word_of_descriptions(name):
 def test_a_number_that_is_not_the_year_of_the_data_may_name_a_sensor():
     with refused(Code.FILE_AMBIGUOUS, "--combine apart"):
         read(zip_of({"room-2025.csv": MARCH, "room-2026.csv": APRIL}))
+
+
+def test_the_dated_files_of_one_sensor_stay_together_when_sensors_are_kept_apart():
+    files = {"North-2026-03.csv": MARCH, "North-2026-04.csv": APRIL, "south-2026-03.csv": MARCH}
+    assert list(read(zip_of(files), combine="apart").series) == ["p North Temp", "p south Temp"]
+    overlapping = files | {"North-2026-04.csv": MARCH}
+    assert len(read(zip_of(overlapping), combine="apart").series) == 3
+
+
+def test_a_serial_number_takes_the_place_of_a_date():
+    days = {"03-01": (111, MARCH), "04-01": (111, APRIL), "04-02": (222, APRIL)}
+    content = zip_of({f"2026-{day}.csv": b"Serial: %d\n%b" % it for day, it in days.items()})
+    records = SensorNames().checked(
+        lambda it: read_source(io.BytesIO(content), it), TableMapping(twin="p", combine="apart")
+    )
+    assert list(Reading.of(records).series) == ["p 111/Temp", "p 222/Temp"]

@@ -73,7 +73,7 @@ def test_a_code_page_that_the_words_prove_is_used_and_stated(tmp_path, page, nam
     assert f"encoding {page.upper()}" in reading.notes[0]
 
 
-@pytest.mark.parametrize("word", ["vzorčna", "č", "točke", "uređaja", "diagramă"])
+@pytest.mark.parametrize("word", ["vzorčna", "č.", "točke", "uređaja", "diagramă"])
 def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path, word):
     with refused(Code.FILE_AMBIGUOUS, f"add --encoding cp1250 for '{word}', or"):
         read(tmp_path, CLEAN.replace("°C", f"{word}.1").encode("cp1250"), twin="p")
@@ -173,3 +173,27 @@ def test_prices_are_values_in_their_currency_and_name_no_sensors():
         "use": "",
         "cost": "$",
     }
+
+
+@pytest.mark.parametrize("text", ["è", "la pompa è ferma", "caffè"])
+def test_western_words_need_no_question_but_the_plan_names_the_option(tmp_path, text):
+    content = f"id,x\na,{text}\n".encode("cp1252")
+    reading = read(tmp_path, content, id="id")
+    assert reading.twins["a"].reported == {"x": text}
+    assert "--encoding" in reading.notes[0]
+    assert "--encoding" not in read(tmp_path, content, id="id", encoding="cp1252").notes[0]
+
+
+def test_a_declared_text_keeps_its_zero_width_characters(tmp_path):
+    twins = read(tmp_path, "id,x\na,b\u200bc\u200b\n", id="id", text="x").twins
+    assert twins["a"].reported == {"x": "b\u200bc\u200b"}
+
+
+def test_wrapped_cells_are_read_in_parts_too(tmp_path):
+    reading = read(tmp_path, 'id,x\na,="0071"\n', id="id", parts="join")
+    assert reading.twins["a"].reported == {"x": "0071"}
+
+
+def test_the_assumed_encoding_of_a_page_is_stated(tmp_path):
+    page = "<table><tr><td>id<td>x<tr><td>a<td>Kühler</table>".encode("cp1252")
+    assert "--encoding" in read(tmp_path, page, id="id").notes[0]

@@ -9,6 +9,7 @@ from typing import Any, Final
 from twinledger.exchange.questions import FileAmbiguous, FirstRows
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.table import Table, first_block
+from twinledger.exchange.tables.text.encodings import text_of, unicode_form
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import printable
 
@@ -35,7 +36,7 @@ def showing_rows(table: Table) -> Iterator[None]:
 
 
 @contextmanager
-def showing_lines(path: Path, name: str) -> Iterator[None]:
+def showing_lines(path: Path, name: str, encoding: str | None) -> Iterator[None]:
     """Gives those without rows the lines of a text file, from just above the first in doubt."""
     try:
         yield
@@ -44,8 +45,7 @@ def showing_lines(path: Path, name: str) -> Iterator[None]:
             raise
         with path.open("rb") as file:
             start = file.read(_START_BYTES)
-        if start.startswith((b"\xff\xfe", b"\xfe\xff")):
-            start = start.decode("utf-16", "replace").encode()
+        start = _as_utf8(start, unicode_form(path), encoding)
         if b"\0" not in start:
             headers = [it.options.get("header_row") for q in error.questions for it in q.answers]
             headers += (each.line for each in error.questions)
@@ -59,6 +59,15 @@ def showing_lines(path: Path, name: str) -> Iterator[None]:
             if shown := [*islice(rows, _LINES)]:
                 error.first_rows = FirstRows(name, (), shown)
         raise
+
+
+def _as_utf8(start: bytes, form: str, given: str | None) -> bytes:
+    """What is in doubt, or no text, is replaced."""
+    if form == "utf-8" and b"\0" not in start:
+        whole_lines = start if len(start) < _START_BYTES else start[: start.rfind(b"\n")]
+        with suppress(LedgerError):
+            return text_of(whole_lines, "", given, "")[0].encode(errors="replace")
+    return start.decode(form, "replace").encode()
 
 
 def _texts(cells: Sequence[Any]) -> list[str]:

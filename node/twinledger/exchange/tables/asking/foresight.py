@@ -7,12 +7,14 @@ from typing import Any, Final
 
 from twinledger.exchange.questions import FileQuestion
 from twinledger.exchange.records import (
+    Note,
     Position,
     Record,
     Refusal,
     RelationshipEntry,
     SampleRun,
     TwinEntry,
+    advised_options,
 )
 from twinledger.exchange.tables.asking.remedies import CAUSES_MAX, DROP_BOTH, KEEP_BOTH, Remedies
 from twinledger.exchange.tables.table import quoted
@@ -30,12 +32,14 @@ class Foresight:
     Attributes:
         item_count: How many samples and other records it has seen.
         is_table: Whether any came from a table.
+        hints: The first notes about numbers that may mark gaps.
     """
 
     def __init__(self) -> None:
         self.item_count = 0
         self.is_table = False
         self._latest_us = time.time_ns() // 1000 + _LEAD_US
+        self.hints: list[str] = []
         self._kept = 0
         self._refused = Counter[str]()
         self._examples: dict[str, Refusal] = {}
@@ -56,6 +60,8 @@ class Foresight:
             case TwinEntry() | RelationshipEntry():
                 self.is_table |= record.is_from_table
                 self._kept += 1
+            case Note(text) if "gap" in advised_options(text) and len(self.hints) < _NAMED_MAX:
+                self.hints.append(text)
             case Refusal():
                 self.is_table |= bool(record.cells)
                 self._refuse(record)

@@ -39,12 +39,14 @@ class Trial(NamedTuple):
         first_rows: The table at which it stopped.
         is_read: Whether the reader had no doubts.
         is_table: As in `Inquiry`.
+        hints: As in `Inquiry`.
     """
 
     questions: Sequence[FileQuestion]
     first_rows: FirstRows | None = None
     is_read: bool = False
     is_table: bool = True
+    hints: Sequence[str] = ()
 
     @classmethod
     def stopped_by(cls, error: LedgerError) -> "Trial":
@@ -64,7 +66,7 @@ def try_reading(read: Reader, options: Options, *, knows_times: bool = True) -> 
     except FileAmbiguous as error:
         return Trial.stopped_by(error)
     questions = [*foresight.questions(options, knows_times=knows_times)]
-    return Trial(questions, is_read=True, is_table=foresight.is_table)
+    return Trial(questions, is_read=True, is_table=foresight.is_table, hints=foresight.hints)
 
 
 def inquire(read: Reader, options: Options, error: LedgerError | None = None) -> Inquiry:
@@ -75,12 +77,20 @@ def inquire(read: Reader, options: Options, error: LedgerError | None = None) ->
     solutions = search.solutions if search.is_complete else []
     questions = [*search.questions.values()]
     header = next((i for i, it in enumerate(questions) if _is_open_header(it)), len(questions))
-    if not solutions:  # the others are about columns that another header does not have
-        later = questions[header + 1 :]
-        questions[header + 1 :] = [
-            it for it in later if it.answers and it.answers[0].options.keys() <= _OF_ALL_COLUMNS
-        ]
-    return Inquiry(questions, search.first_rows, solutions, first.is_table)
+    if later := questions[header + 1 :]:
+        line = questions[header].answers[0].options.get("header_row")
+        # A fault without an answer may only show that this header is the wrong one.
+        questions[header + 1 :] = [_below_header(it, line) for it in later if it.answers]
+    return Inquiry(questions, search.first_rows, solutions, first.is_table, search.hints)
+
+
+def _below_header(question: FileQuestion, line: object) -> FileQuestion:
+    """Names the supposed header in a question about columns that another one may not have."""
+    answers, problem = question.answers, question.problem
+    if line is None or answers[0].options.keys() <= _OF_ALL_COLUMNS:
+        return question
+    advice = question.text.removeprefix(problem)
+    return question._replace(text=f"{problem} (with --header-row {line}){advice}")
 
 
 def offered(question: FileQuestion) -> Sequence[FileAnswer]:
@@ -102,6 +112,7 @@ class _Search:
         self.questions: dict[object, FileQuestion] = {}
         self.first_rows: FirstRows | None = None
         self.solutions: list[Sequence[FileAnswer]] = []
+        self.hints: Sequence[str] = ()
         self.is_complete = True
 
     def trial(self, answers: Sequence[FileAnswer]) -> Trial:
@@ -130,6 +141,17 @@ class _Search:
                 return question._replace(answers=(each, *others))
         return question
 
+    def _with_one_start(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
+        """Offers only a file's first part if it needs a start, since each part has its own."""
+        for each in (it for it in question.answers if it.options == {"parts": "first"}):
+            later = _Search(self._read, self._options).trial((*given, each)).questions
+            likeliest = (answer.options for it in later for answer in it.answers[:1])
+            if any(it.get("start") for it in (self._options, *likeliest)):
+                advice = "add --parts first, and import each later part with its --header-row"
+                text = f"{question.problem}, and each part has its own start: {advice}"
+                return question._replace(text=text, advice=advice, answers=(each,))
+        return question
+
     def _worded(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
         """Returns a question that neither repeats an earlier problem nor quotes a made-up start."""
         first = question.answers[0] if question.answers else FileAnswer("", {})
@@ -145,7 +167,8 @@ class _Search:
     def explore(self, trial: Trial, given: Sequence[FileAnswer], *, is_likeliest: bool) -> None:
         if is_likeliest:
             ranked = [self._with_likely_header(each, given) for each in trial.questions]
-            trial = trial._replace(questions=ranked)
+            trial = trial._replace(questions=[self._with_one_start(it, given) for it in ranked])
+            self.hints = trial.hints
             self.first_rows = self.first_rows or trial.first_rows
             for each in trial.questions:
                 self.questions.setdefault((each.file, each.form), self._worded(each, given))

@@ -1,6 +1,6 @@
 """Reads a file whose heading changes as one table for each heading, in one pass."""
 
-import marshal
+import pickle
 import tempfile
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from hashlib import sha256
 from itertools import chain, islice
-from typing import IO, Any, Final
+from typing import IO, Final
 
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.tables.columns import column_in
@@ -159,14 +159,14 @@ def _fill(spool: IO[bytes], body: Body, rows: _Rows, width: int) -> None:
 
 def _write(spool: IO[bytes], block: Block) -> None:
     if block.lines or block.misfits or block.remarks:
-        raw = marshal.dumps(list[Any](block))
+        raw = pickle.dumps(block)  # unlike marshal, it keeps `Unwrapped` cells
         spool.write(len(raw).to_bytes(8) + raw)
 
 
 def _spooled(spool: IO[bytes]) -> Iterator[Block]:
     position = spool.seek(0)
     while size := int.from_bytes(spool.read(8)):
-        yield Block(*marshal.loads(spool.read(size)))  # noqa: S302 - written by `_write`
+        yield pickle.loads(spool.read(size))  # noqa: S301 - written by `_write`
         position = spool.seek(position + 8 + size)  # another pass may have run meanwhile
 
 

@@ -28,6 +28,8 @@ _WORD_BYTES_MAX: Final = 200
 _WORDS_OF_PROOF: Final = 4
 _ANSWERS_MAX: Final = 4
 _OTHER_SCRIPT: Final = rb"(?:([\x80-\xff])(?!\1)){4}"
+_NUMBER_SIGN: Final = rb"[\xc8\xe8](?<![\x40-\xff].)\."
+"""Only its point tells the Czech "č." from the Italian "è"."""
 _TO_SPACES: Final = bytes.maketrans(bytes(range(0x40)), b" " * 0x40)
 """Higher bytes may be the second half of an East Asian character."""
 
@@ -126,7 +128,8 @@ _NOT_TURKISH: Final = (
 )
 """Icelandic has ð, þ and ý where Turkish has ğ, ş and ı. Turkish vowels harmonize."""
 _RARE_IN_WEST: Final = (
-    "^è$|è[jk]|(?<![glmcsrp])èn(?![ct])|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
+    "^è[.]|è[jk]|(?<![glmcsrp])èn(?![ct])"
+    "|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
     "|ý(?!st)|^með|reð|eða|aðiv|[a-z]{3}[³¹][^\\W_]|(?<!ir)mã(?![oe])"
 )
 """Possible in the west, but more often č, ć, ř, đ, ł, ă or ı, as in "è. 1" and "toèke"."""
@@ -250,6 +253,7 @@ def _words(pieces: Iterable[bytes]) -> list[bytes]:
     for piece in pieces:
         if piece.isascii() or (len(words) >= _WORDS_MAX and not piece.translate(None, seen)):
             continue
+        words |= dict.fromkeys(re.findall(_NUMBER_SIGN, piece))
         for word in dict.fromkeys(piece.translate(_TO_SPACES).split()):
             new = bytes(set(word.translate(None, seen)))
             is_wanted = len(words) < _WORDS_MAX and len(word) <= _WORD_BYTES_MAX
@@ -292,7 +296,7 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
 
 def _parts(word: str) -> list[str]:
     """Returns the runs of letters that are not all ASCII, with any sign that is out of place."""
-    word = re.sub(r"(?<=\w[a-zß-ÿ])(?=[A-ZÄÖÜÅØÉ][a-zß-ÿ])|[@\[-`{-~]", " ", word)  # camelCase
+    word = re.sub(r"(?<=\w[a-zß-ÿ])(?=[A-ZÄÖÜÅØÉ][a-zß-ÿ])|[.@\[-`{-~]", " ", word)  # camelCase
     return [each for each in re.sub(_SIGN, " ", word).split(" ") if not each.isascii()]
 
 

@@ -64,6 +64,7 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     with path.open(encoding=encoding, newline="") as file:
         start = file.readlines(_HEAD_CHARACTERS)[:TITLE_ROWS_MAX]
     if meters := open_nem(path, name, encoding, start, mapping):
+        meters.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
         return meters
     stated = _STATED.fullmatch(start[0]) if start else None
     separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))

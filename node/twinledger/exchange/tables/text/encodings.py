@@ -62,8 +62,8 @@ def unicode_form(path: Path) -> str:
     return _marked(start) or _unmarked(start)
 
 
-def text_of(raw: bytes, name: str, given: str | None, declared: str) -> str:
-    """Decodes a page that may declare its encoding, or raises as `encoding_of` does."""
+def text_of(raw: bytes, name: str, given: str | None, declared: str) -> tuple[str, bool]:
+    """Returns a page's text and whether CP1252 was assumed, or raises as `encoding_of` does."""
     if given and given.startswith(MIXED):
         encoding: str | None = MIXED + _known(given.removeprefix(MIXED))
     else:
@@ -73,10 +73,10 @@ def text_of(raw: bytes, name: str, given: str | None, declared: str) -> str:
         is_western = re.search(r"(?i)1252|8859-1$|latin-?1|utf", declared)
         for each in (_unmarked(raw[:_START_BYTES]), "ascii" if is_western else declared):
             with suppress(ValueError, LookupError):
-                return raw.decode(each or "ascii")
+                return raw.decode(each or "ascii"), False
         encoding = code_page_of([raw], name)
     try:
-        return decoded(raw, encoding)
+        return decoded(raw, encoding), encoding == ASSUMED and not given
     except UnicodeError:
         raise _damaged(name, encoding) from None
 

@@ -64,7 +64,9 @@ def open_text(path: Path, name: str, mapping: TableMapping) -> Table:
 
 def _open_mixed(path: Path, name: str, mapping: TableMapping) -> Table:
     scratch = Scratch(path, name)
-    copy = scratch.add(text_of(it, name, mapping.encoding, "").encode() for it in pieces_of(path))
+    copy = scratch.add(
+        text_of(it, name, mapping.encoding, "")[0].encode() for it in pieces_of(path)
+    )
     table = open_text(copy, name, replace(mapping, encoding="utf-8"))
     table.blocks = scratch.kept_for(table.blocks)
     return table

@@ -62,6 +62,14 @@ def unwrapped(cell: str) -> str:
     return _in_place_of(cell, text[1:] if is_guard else text)
 
 
+def with_invisible(cell: object) -> object:
+    """Returns a cell as its file has it, if it has lost nothing but invisible characters."""
+    if not isinstance(cell, Unwrapped):
+        return cell
+    before, after = (it.translate(_WITHOUT_INVISIBLE).strip(_AROUND) for it in (cell.literal, cell))
+    return cell.literal if before == after else cell
+
+
 def _without_formula(cell: str) -> str:
     match = _TEXT_FORMULA.fullmatch(cell)
     return _in_place_of(cell, match[1].replace('""', '"')) if match else cell

@@ -23,6 +23,7 @@ class Grid:
     columns: int = 0
     cells: int = 0
     characters: int = 0
+    is_encoding_assumed: bool = False
     merged: dict[int, dict[int, int]] = field(default_factory=dict)
     """The last row of each cell that spans several, by its first row and its column."""
     texts: dict[int, dict[int, str]] = field(default_factory=dict)

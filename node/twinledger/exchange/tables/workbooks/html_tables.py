@@ -30,12 +30,14 @@ def read_html(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
         raise LedgerError(Code.FILE_TOO_LARGE, detail)
     raw, tables = path.read_bytes(), _Tables(name)
     declared = _CHARSET.search(raw, 0, 4096)
-    page = text_of(raw, name, encoding, declared[1].decode() if declared else "")
+    page, is_assumed = text_of(raw, name, encoding, declared[1].decode() if declared else "")
     for each in _borders(page, tables.grids):
         tables.add(*each)
     if tables.depth > 0 and tables.grids.sheet.cells:
         detail = f"{name} is an HTML page whose table never ends; it may be truncated"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
+    for grid in tables.grids.sheets.values():
+        grid.is_encoding_assumed = is_assumed
     return tables.grids.sheets
 
 

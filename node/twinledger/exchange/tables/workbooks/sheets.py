@@ -179,7 +179,9 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
-    table = headed_table(heading, name, blocks, [f"sheet {argument(sheet)}"])
+    remarks = ["encoding CP1252"] * part.is_encoding_assumed + [f"sheet {argument(sheet)}"]
+    table = headed_table(heading, name, blocks, remarks)
+    table.is_encoding_assumed = part.is_encoding_assumed
     if others := [each for each in book.filled if each != sheet]:
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):

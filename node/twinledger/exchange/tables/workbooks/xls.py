@@ -7,13 +7,14 @@ also loads a whole sheet before a limit can be checked, and fails on a wrong cou
 
 import struct
 from collections.abc import Iterator
+from dataclasses import replace
 from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
 from twinledger.exchange.formats import COMPOUND_START
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED
-from twinledger.exchange.tables.text.code_pages import code_page_of, decoded
+from twinledger.exchange.tables.text.code_pages import WESTERN, code_page_of, decoded
 from twinledger.exchange.tables.workbooks import number_formats
 from twinledger.exchange.tables.workbooks.compound import CompoundFile
 from twinledger.exchange.tables.workbooks.grid import CELLS_MAX, UNCALCULATED, Grid, Grids
@@ -58,7 +59,11 @@ def read_xls(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
         detail = f"{name} has more than {UNPACKED_BYTES_ALLOWED >> 20} MiB, the limit of xls"
         raise LedgerError(Code.FILE_TOO_LARGE, detail)
     try:
-        return _Reader(_stream(path.read_bytes(), name), name, encoding).sheets()
+        reader = _Reader(_stream(path.read_bytes(), name), name, encoding)
+        sheets = reader.sheets().items()
+        return {
+            key: replace(it, is_encoding_assumed=reader.is_encoding_assumed) for key, it in sheets
+        }
     except (ValueError, LookupError, struct.error):
         detail = f"{name} begins like an old xls spreadsheet, but is truncated or damaged"
         raise LedgerError(Code.FILE_UNREADABLE, detail) from None
@@ -135,6 +140,7 @@ class _Reader:
 
     def __init__(self, stream: bytes, name: str, encoding: str | None) -> None:
         self._stream, self._grids, self._encoding = stream, Grids(name), encoding
+        self.is_encoding_assumed = False
         self._is_unicode = stream[4:6] == _EXCEL_97
         self._names: dict[int, str] = {}
         self._formats = dict(number_formats.BUILT_IN)
@@ -224,6 +230,7 @@ class _Reader:
         if self._encoding is None:
             texts = (it[0][8:] for _, kind, it in _records(self._stream) if kind == _Record.TEXT)
             self._encoding = code_page_of([raw, *texts], self._grids.name)
+            self.is_encoding_assumed = self._encoding == WESTERN
         return decoded(raw, self._encoding)
 
 
