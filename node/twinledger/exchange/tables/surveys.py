@@ -268,7 +268,8 @@ class TypeRules:
 
 def _is_padded(survey: Survey) -> bool:
     """Loggers pad short numbers, such as a direction of 045."""
-    return not survey.has_long_code and survey.counts[Kind.NUMBER] >= _CELLS_MIN
+    may_be_codes = survey.has_long_code or survey.counts[Kind.WORD] or survey.units  # as 07 and AB
+    return not may_be_codes and survey.counts[Kind.NUMBER] >= _CELLS_MIN
 
 
 def _is_serial(subject: Subject, survey: Survey) -> bool:

@@ -62,6 +62,7 @@ def test_all_cells_of_a_series_decide_what_they_are(column, cells, options, valu
         (["1,234"], {}, "--decimal"),
         (["1.5", "2,5"], {}, "different decimal marks"),
         (["1", "0071"], {}, "--text a or --number a"),
+        (["00", "07", "10", "11", "AB"], {}, "--text a"),
         (["1", "12E3"], {}, "--text a"),
         (["12345678901234567"], {}, "--text a"),
         (["1", "12 bar"], {}, "--strip-units"),
