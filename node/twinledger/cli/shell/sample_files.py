@@ -214,7 +214,7 @@ class SampleSource:
         """
         if mapping.column or mapping.value_column:
             return True
-        layout = SampleReader(table, mapping, None, self.series or "value").layout
+        layout = _reader(table, mapping, self.series).layout
         taken = {*layout.times[:1], *map(table.find, (*self.mapping.ignore, *self.mapping.time))}
         headers = ["" if i in taken else folded(it) for i, it in enumerate(table.header)]
         for name in (folded(self.series) if layout.series is None else "", "value"):
@@ -274,7 +274,7 @@ class SampleSource:
 
     def _records(self, path: Path, mapping: TableMapping) -> Iterator[Record]:
         table = open_table(path, self.name, mapping)
-        return SampleReader(table, mapping, None, self.series or "value").records()
+        return _reader(table, mapping, self.series).records()
 
     def _refusal(self, error: LedgerError) -> LedgerError:
         """Returns an error of the reader of tables with the code that a plain file has for it."""
@@ -396,10 +396,22 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
     )
 
 
+def _reader(table: Table, mapping: TableMapping, series: str) -> SampleReader:
+    reader = SampleReader(table, mapping, None, series or "value")
+    if (layout := reader.layout).series is None and not (mapping.column or mapping.value_column):
+        # A series called "hour" or "unit" means that column, and not the one beside it.
+        hours = [i for i in layout.times[1:] if not (mapping.time or _without_hours(table, [i]))]
+        taken = (*hours, *layout.units.values())
+        if series and (named := [i for i in taken if folded(table.header[i]) == folded(series)]):
+            mapping = replace(mapping, column=(table.reference(named[0]),))
+            reader = SampleReader(table, mapping, None, series)
+    return reader
+
+
 def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> SampleFile:
     if table.name == _STANDARD_INPUT and NO_LINE_END in table.notes:
         table.notes.remove(NO_LINE_END)
-    samples, reader = SampleFile(table.name), SampleReader(table, mapping, None, series or "value")
+    samples, reader = SampleFile(table.name), _reader(table, mapping, series)
     runs = []
     for record in reader.records():
         match record:

@@ -50,7 +50,7 @@ def test_a_printed_text_is_read_back_as_a_table_too(text):
     assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == [text]
 
 
-@pytest.mark.parametrize("cells", [("4.5", "5.5"), ("hot", "cold")])
+@pytest.mark.parametrize("cells", [("4.5", "5.5"), ("hot", "cold"), ("good", "bad")])
 @pytest.mark.parametrize(
     ("header", "series"), [("freezer", "freezer"), ("value", "v"), ("sensor", "v")]
 )
@@ -58,6 +58,17 @@ def test_an_earlier_reading_never_takes_another_column(header, series, cells):
     rows = "".join(f"{DAYS[0]} 00:{i:02},{cells[i % 2]},-18\n" for i in range(40))
     source = SampleSource("a", f"time,{header},setpoint\n{rows}".encode(), series=series)
     assert not any(-18 in each.values for each in source.earlier_readings())
+
+
+def test_the_column_named_like_the_series_is_no_part_of_the_time():
+    raw = "date,hour,temp\n{0},5,20\n{0},6,21\n".format(*DAYS).encode()
+    samples = SampleSource("a", raw, series="hour").usual()
+    assert (samples.times_us, samples.values) == (TIMES_US[:1] * 2, [5, 6])
+
+
+def test_the_column_named_like_the_series_is_not_the_unit_of_another():
+    raw = "time,unit,x\n{},kW,5\n{},kW,6\n".format(*DAYS).encode()
+    assert SampleSource("a", raw, series="unit").usual().values == ["kW", "kW"]
 
 
 def test_a_price_stays_a_text_with_options_too():
