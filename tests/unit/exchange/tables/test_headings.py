@@ -52,6 +52,7 @@ def test_the_names_and_their_units_are_found(tmp_path, heading):
     [
         f"time,Level,Temp\n{T1},1.5 mm,20 °C\n{T2},2.5 mm,21 °C\n",
         f"time,Level,Unit,Temp,Unit\n{T1},1.5,mm,20,°C\n{T2},2.5,mm,21,°C\n",
+        f"time,Level,Unit,Temp,Unit\n{T1},1.5,mm,20,°C\n{T2},-,-,21,°C\n{T2},2.5,mm,-,-\n",
         f"time,Unit,Level,Unit,Temp\n{T1},mm,1.5,°C,20\n{T2},mm,2.5,°C,21\n",
         (
             f"time,parameter,value,unit\n{T1},Level,1.5,mm\n{T1},Temp,20,°C\n"
@@ -77,6 +78,7 @@ def test_several_units_in_a_series_are_converted_on_request(tmp_path, header, ga
     "text",
     [
         f"time,Level,Temp\n1,{T1},1.5,20\n2,{T2},2.5,21\n",
+        f'\ufeff"time",Level,Temp\n\ufeff"{T1}",1.5,20\n\ufeff"{T2}",2.5,21\n',
         f"time,Level,Temp,Event\n{DATA}",
         f'"time" ,"Level" ,"Temp"\n"{T1}" ,1.5,20\n"{T2}" ,2.5,21\n',
         "Weir 3, east\nDate Time Level Temp\n2026-03-01 08:50 1.5 20\n2026-03-01 08:55  2.5 21\n",
@@ -271,3 +273,24 @@ def test_a_longitude_keeps_its_side(tmp_path):
 def test_flags_that_begin_with_a_digit_are_all_texts(tmp_path):
     text = f"time,Flag\n{T1},1\n{T1},A\n{T2},B\n"
     assert read(tmp_path, text, twin="p").values == ["1", "A", "B"]
+
+
+def test_a_remark_after_a_row_between_spaces_costs_no_reading(tmp_path):
+    text = f"time  a\n{T1}  1\n{T1}  2\n{T2}  3  Provisional\n"
+    assert read(tmp_path, text, twin="p").values == [1, 2, 3, "Provisional"]
+
+
+def test_a_dated_line_of_another_width_among_titles_is_no_data(tmp_path):
+    reading = read(tmp_path, f"@SET\n{T1},8,0,0,8\n@DATA\n{DATA * 2}", twin="p", header_row=0)
+    assert (len(reading.values), reading.refusals) == (8, [])
+
+
+def test_each_date_is_offered_with_its_own_time_of_day(tmp_path):
+    text = "Date (UTC),Time (UTC),Date (LST),Time (LST),a\n8/21/2019,5:00,8/21/2019,0:00,1\n"
+    text += "8/22/2019,1:00,8/21/2019,20:00,1\n"
+    with refused(Code.FILE_AMBIGUOUS) as raised:
+        read(tmp_path, text, twin="p", zone="UTC")
+    assert [it.options["time"] for it in raised.value.questions[0].answers] == [
+        ["Date (UTC)", "Time (UTC)"],
+        ["Date (LST)", "Time (LST)"],
+    ]

@@ -86,6 +86,8 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
             is_data = (has_numbers and WORD not in row.forms) or (is_alike and run[0] > header)
             is_data |= len(run) > 1 and (has_numbers or is_alike)
         else:
+            is_alone = len(run) == 1 and rows[run[0] + 1].anchor != main
+            is_alike &= row.width == usual.width or not is_alone
             is_data = is_alike and (run[0] > header or row.forms == usual.forms)
         is_like_data = row.forms == usual.forms or (row.forms[0] == TIME and has_numbers)
         if is_data or (is_like_data and len(run) >= _RUN_MIN and row.forms[0] != WORD):

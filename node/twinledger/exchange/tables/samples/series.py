@@ -101,7 +101,8 @@ class SeriesTypes:
         units: list[str] = []
         for cell, equal in groupby(picked(block.columns[column], rows)):
             previous = self._units.get(key, "")
-            unit = self._units[key] = written(cell) or previous
+            is_gap = written(cell) in ("", "-", "--", "N/A")
+            unit = self._units[key] = previous if is_gap else written(cell)
             # The mirror's export of a series has each unit that the twin's models have had.
             if (
                 conversion(previous, unit) is not SAME

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.exchange.tables.headings.header_rows import find_data
-from twinledger.exchange.tables.headings.shapes import NUMBER, TIME, TIME_OF_DAY, Shape
+from twinledger.exchange.tables.headings.shapes import NUMBER, TIME, TIME_OF_DAY, WORD, Shape
 from twinledger.exchange.tables.table import Row
 from twinledger.exchange.tables.time_headers import names_time
 from twinledger.ledger.patterns import lazy_pattern
@@ -23,6 +23,13 @@ def cells_in(line: str) -> list[str]:
     """Returns the cells of a line of data."""
     cells: list[str] = _CELL.findall(line)
     return [each.strip('"') for each in cells] if '"' in line else cells
+
+
+def has_remarks(lines: Sequence[str], width: int) -> bool:
+    """Returns whether some rows of numbers have one more cell, a word such as "Provisional"."""
+    longer = {Shape((0, it)).forms for it in map(cells_in, lines) if len(it) == width + 1}
+    longer = {each for each in longer if each[0] != WORD}
+    return bool(longer) and all(each.find(WORD) == width for each in longer)
 
 
 def head_rows(lines: Sequence[tuple[int, str]]) -> list[Row]:

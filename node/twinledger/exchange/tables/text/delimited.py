@@ -28,7 +28,7 @@ from twinledger.exchange.tables.table import (
     check_width,
     quoted,
 )
-from twinledger.exchange.tables.text.aligned import cells_in, head_rows
+from twinledger.exchange.tables.text.aligned import cells_in, has_remarks, head_rows
 from twinledger.exchange.tables.text.encodings import ASSUMED, LINE_CHARACTERS_MAX, encoding_of
 from twinledger.exchange.tables.text.nem import open_nem
 from twinledger.exchange.tables.text.wrappers import as_quoted, may_be_wrapped, unwrapped, unwrapper
@@ -72,6 +72,9 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     heading = find_heading(name, text.head(1 if stated else 0, mapping.header_row or 0), mapping)
     if separator[0] == " " and heading.short_width and not heading.is_confirmed:
         raise heading.misfit_error(name, heading.short_width)
+    if separator == _SPACES and has_remarks(start[heading.first_line - 1 :], len(heading.header)):
+        heading.header.append("")
+        heading.widths.add(len(heading.header))
     check_width(name, len(heading.header))
     remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
     remarks.append(_REMARKS.get(separator, f'separator "{separator}"'))
@@ -216,7 +219,8 @@ class _Text:
         """Returns the rows that begin in these lines, and the number of the last line read."""
         if not may_be_wrapped("".join(lines)):
             return self._rows(lines, file, line)
-        rows, line = self._rows([as_quoted(it, self.separator) for it in lines], file, line)
+        bare = (each.lstrip("\ufeff") or "\n" for each in lines)  # appended with a mark each
+        rows, line = self._rows([as_quoted(it, self.separator) for it in bare], file, line)
         return [(number, [*map(self.unwrap, cells)]) for number, cells in rows], line
 
     def _rows(self, lines: list[str], file: Iterator[str], line: int) -> tuple[list[Row], int]:

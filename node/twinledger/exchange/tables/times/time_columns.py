@@ -309,11 +309,14 @@ class TimeFinder:
             dates, self.reason = full, "which has the time of day"
         else:
             dates = named or dates
-        return [
+        choices = [
             choice
             for it in self._preferred(dates)
             for choice in (self._with_clocks([it]) if self.is_day([it]) else [[it]])
         ]
+        # Of several dates, each goes with the time of day beside it.
+        pairs = [it for it in choices if it[1:2] == [it[0] + 1]]
+        return pairs if len(pairs) == len({it[0] for it in choices}) > 1 else choices
 
     def _numbered_dates(self, among: Sequence[int]) -> list[int]:
         if self._mapping.time_format not in (None, *ORDERS):
