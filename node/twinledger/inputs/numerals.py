@@ -9,7 +9,7 @@ _NUMBER: Final = (
     r"(?!T\d{4}) ?"  # 20260301T0700Z is a time
 )
 SHORT_UNIT: Final = re.compile(
-    _NUMBER + r"((?:abs °|delta °|[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?"
+    _NUMBER + r" {0,2}((?:abs °|delta °|[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?"
 )
 """For a cell, which may as well be a text that begins with a digit."""
 ANY_UNIT: Final = re.compile(_NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?")

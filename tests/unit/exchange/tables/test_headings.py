@@ -294,3 +294,15 @@ def test_each_date_is_offered_with_its_own_time_of_day(tmp_path):
         ["Date (UTC)", "Time (UTC)"],
         ["Date (LST)", "Time (LST)"],
     ]
+
+
+@pytest.mark.usefixtures("blocks")
+def test_times_that_begin_again_with_other_readings_are_another_part(tmp_path):
+    one = f"Meter\ntime,a\n{T1},1\n{T2},2\n"
+    assert [*read(tmp_path, one + one, twin="p").series] == ["p a"]
+    with refused(Code.FILE_AMBIGUOUS, "line 7: the times begin again"):
+        read(tmp_path, text := one + one.replace(",1", ",7"), twin="p")
+    assert [*read(tmp_path, text, twin="p", parts="apart").series] == [
+        "p Meter/a",
+        "p Meter part 2/a",
+    ]

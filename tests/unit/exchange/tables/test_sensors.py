@@ -111,3 +111,9 @@ def test_grouping_by_a_unit_splits_only_its_own_values(tmp_path):
         "p a [°F]",
         "p b",
     }
+
+
+def test_one_shared_time_shows_that_an_id_may_name_sensors(tmp_path):
+    text = forty("Period ID", [12] * 59, 0) + "2026-03-01T08:00Z,13,20\n"
+    with refused(Code.FILE_AMBIGUOUS, "--group-by 'Period ID'"):
+        read(tmp_path, text, twin="p")

@@ -99,6 +99,7 @@ class Body:
 
     Attributes:
         next_part: The heading and the first row of the next part, once it has begun.
+        begins_again: Whether that part has other readings for the time of the first row.
     """
 
     def __init__(self, heading: Heading) -> None:
@@ -120,7 +121,9 @@ class Body:
         self._last_line = heading.first_line - 1
         self._rows: list[Row] = []
         self._remarks: list[tuple[Row, str]] = []
+        self._first: Row | None = None
         self.next_part: list[Shape] = []
+        self.begins_again = False
 
     def blocks(self, name: str, blocks: Iterator[Block]) -> Iterator[Block]:
         """Yields the blocks with their remarks set apart. A new part raises FILE_AMBIGUOUS."""
@@ -132,7 +135,7 @@ class Body:
                 if NUMBER in map(form_of, last):
                     raise heading.misfit_error(name, heading.short_width)
             if not self._waiting and self._is_plain(block):
-                self._last_line = block.lines[-1]
+                self._first, self._last_line = self._first or block.row(0), block.lines[-1]
                 yield block
                 continue
             result = self.sort(rows_of(block))
@@ -151,6 +154,7 @@ class Body:
                 if self._waiting and self._begins_part(Shape(row)):
                     break
                 self._release()
+                self._first = self._first or row
                 self._rows.append(row)
                 self._last_line = row[0]
                 continue
@@ -261,6 +265,7 @@ class Body:
         """Returns whether the waiting rows give this row another meaning than the heading does."""
         waiting = self._waiting
         last_header = max((it.line for it in waiting if essence(it) in self._known), default=0)
+        self.begins_again = bool(last_header) and self._contradicts_first(row)
         for each in waiting:
             if self._kind(each) in (HEADINGS, SUMS) or each.is_rule:
                 continue
@@ -269,10 +274,24 @@ class Body:
             is_title = each.line < last_header or self._is_like_title(each)
             is_title = is_title and not self._may_be_data(each)
             if is_title or self._is_heading(each, row):
-                start = next(i for i, it in enumerate(waiting) if it is each or not self._ends(it))
-                self._waiting, self.next_part = waiting[:start], [*waiting[start:], row]
-                return True
-        return False
+                return self._split(each.line, row)
+        return self.begins_again and self._split(last_header, row)
+
+    def _split(self, line: int, row: Shape) -> bool:
+        """Begins the next part, at this line or above it."""
+        waiting = self._waiting
+        start = next(i for i, it in enumerate(waiting) if it.line == line or not self._ends(it))
+        self._waiting, self.next_part = waiting[:start], [*waiting[start:], row]
+        return True
+
+    def _contradicts_first(self, row: Shape) -> bool:
+        """Returns whether a row differs from the first in nothing but its readings."""
+        if not (self._first and self._heading.is_dated):
+            return False
+        first = Shape(self._first)
+        pairs = zip(first.texts, row.texts, first.forms, row.forms, strict=False)
+        changed = {it for old, new, *forms in pairs if old != new for it in forms}
+        return NUMBER in changed and changed <= {NUMBER, EMPTY}
 
     def _is_like_title(self, row: Shape) -> bool:
         if _first_word(row) in self._title_words or _SENSOR_LINE.match(" ".join(row.filled[:2])):
@@ -323,10 +342,12 @@ class Body:
         advice = "--parts join to read each part by its own heading"
         if self._heading.anchor:
             advice += ", --parts apart if they are of different sensors"
+        problem = f"the heading changes to {quoted(', '.join(new[0].filled))}"
+        if not new[1:]:
+            problem = "the times begin again below the same heading, with other readings"
         doubts = Doubts(name)
         doubts.add(
-            f"the heading changes to {quoted(', '.join(new[0].filled))}: add {advice}, or --parts"
-            " first",
+            f"{problem}: add {advice}, or --parts first",
             "parts",
             line=new[0].line,
             answers=answers[self._heading.anchor is None :],

@@ -74,6 +74,8 @@ def read_parts(
                 if mapping.parts == "apart" and isinstance(record, SampleRun):
                     record.series = f"{label}/{record.series}"
                 yield record
+        # Where the times begin again, the same title is that of another sensor.
+        labels = dict.fromkeys(labels) if body.begins_again else labels
         rows.put_back([each.row for each in body.next_part])
         if mapping.parts == "first":
             yield from _left_out(table, rows, LATER_PARTS)

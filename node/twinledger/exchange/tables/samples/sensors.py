@@ -147,7 +147,11 @@ class SensorSearch:
         ]
         rest = [each for each in numbers if each not in declared]
         candidates.update(it for it in rest if self._may_number(it, is_first=it == numbers[0]))
-        if rest and 4 * len({*cells_of(first, times + keys)}) < 3 * len(first.lines):
+        if (
+            rest
+            and numbers[1:]
+            and 4 * len({*cells_of(first, times + keys)}) < 3 * len(first.lines)
+        ):
             candidates.update(
                 islice((it for it in rest if _tells_apart(first, times + keys, it)), 1)
             )
@@ -239,6 +243,7 @@ class SensorSearch:
             are_serials = _ROWS_MIN * len(counts) <= survey.rows and all(
                 map(_SERIAL.fullmatch, counts)
             )
+            has_clashes |= survey.clashes[index] > 0 and self._headers[index].endswith(" id")
             may_name = is_named and (has_clashes or are_serials or survey.cycles(index))
             may_name = may_name or survey.jumps(index)
         return _Role.POSSIBLE if may_name else _Role.VALUE
