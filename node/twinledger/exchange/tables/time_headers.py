@@ -26,10 +26,10 @@ _TIME_WORDS: Final = lazy_pattern(
     r"|^(t|ts|dt|ora|temps|tempo|klo|clock|utc|gmt|lst|[ecmp][sd]t|me[s]?z|ces?t)$"
 )
 START_WORDS: Final = lazy_pattern(
-    r"\b(start\w*|begin\w*|from|von|ab|anfang|debut|inicio|inizio|desde|van|fra|fran|od)\b"
+    r"\b(start\w*|begin\w*|from|von|ab|anfang|debut|inicio|inizio|desde|van(af)?|fra|fran|od)\b"
 )
 END_WORDS: Final = lazy_pattern(
-    r"\b(end(e|ing|time|date)?|stop|to|until|bis|fin|fine|fim|hasta|tot|eind\w*|till?|do)\b"
+    r"\b(end(e|ing|time|date|e?datum|e?(uhr)?zeit)?|stop|to|until|bis|fin|fine|fim|hasta|tot|eind\w*|till?|do)\b"
 )
 ELAPSED_WORDS: Final = lazy_pattern(
     r"elapsed|duration|relative time|dauer|laufzeit"

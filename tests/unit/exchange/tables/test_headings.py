@@ -287,7 +287,7 @@ def test_a_dated_line_of_another_width_among_titles_is_no_data(tmp_path):
 
 def test_each_date_is_offered_with_its_own_time_of_day(tmp_path):
     text = "Date (UTC),Time (UTC),Date (LST),Time (LST),a\n8/21/2019,5:00,8/21/2019,0:00,1\n"
-    text += "8/22/2019,1:00,8/21/2019,20:00,1\n"
+    text += "8/22/2019,1:00,8/21/2019,20:07,1\n"  # not the same moment
     with refused(Code.FILE_AMBIGUOUS) as raised:
         read(tmp_path, text, twin="p", zone="UTC")
     assert [it.options["time"] for it in raised.value.questions[0].answers] == [

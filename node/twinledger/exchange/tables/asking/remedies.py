@@ -22,7 +22,7 @@ _LABELS: Final = {
     "gap": "a value is missing where it says {}",
     "text": "keep {} as texts, which have no totals",
     "convert": "convert to one unit",
-    "time": "each pair in the repeated hour is in the order of time",
+    "time": "in the repeated hour, the earlier or only reading of a time is of summer time",
     "sum": "{} adds up",
     "rename": "use the model's names",
     "label": "{} is a free label, and not the model",

@@ -16,6 +16,7 @@ from twinledger.exchange.tables.headings.shapes import (
 )
 from twinledger.exchange.tables.headings.titles import stated_sensor, stated_units, unit_titles
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.samples.other_times import check_other_times
 from twinledger.exchange.tables.samples.qualities import take_quality
 from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
 from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
@@ -109,10 +110,12 @@ def find_layout(
         _take_sensors(table, first, columns, mapping, layout, doubts, chosen, one_series)
     if layout.series is not None:
         _take_long_values(table, columns, layout, chosen, doubts)
+        check_other_times(table, columns, mapping, doubts, layout.times, layout.values, ())
     else:
         _take_wide_values(columns, layout, chosen)
-        if not mapping.column and not (mapping.value_column and mapping.series):
-            _check_own_times(table, layout, doubts)
+        check_other_times(
+            table, columns, mapping, doubts, layout.times, layout.values, layout.unused
+        )
         _name_series(table, columns, mapping, layout, doubts, one_series)
         for wanted in () if layout.groups else layout.new_names:
             table.index(wanted, "--rename")
@@ -282,29 +285,6 @@ def _take_wide_values(columns: Columns, layout: Layout, chosen: dict[int, str]) 
         for each in layout.unused:
             del columns.free[each]
     layout.values = columns.take_rest(chosen)
-
-
-def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
-    """Adds a doubt if the table may be several side by side, each with its own times."""
-    times = sorted((layout.times[0], *layout.unused))
-    first = next((each for each in sorted(layout.values) if each > times[0]), None)
-    if first is not None and any(first < each < max(layout.values) for each in times):
-        doubts.add(
-            f"each of the columns {table.labels(times)} may hold the times of the values beside it:"
-            " add --time COL=own for each, import one with --time COL and --column COL, or add"
-            f" --ignore {table.label(layout.unused[0])}",
-            "time column ignore",
-            answers=[
-                FileAnswer(
-                    f"all values are of the time in {table.label(layout.times[0])}",
-                    {"ignore": list(map(table.reference, layout.unused))},
-                ),
-                FileAnswer(
-                    "each value is of the last time before it",
-                    {"time": [f"{table.reference(it)}=own" for it in times]},
-                ),
-            ],
-        )
 
 
 def _name_series(

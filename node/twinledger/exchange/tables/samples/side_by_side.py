@@ -14,7 +14,7 @@ from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.sensors import SensorSearch
 from twinledger.exchange.tables.table import Block, Row, Table, listed
-from twinledger.exchange.tables.time_headers import words
+from twinledger.exchange.tables.time_headers import END_WORDS, words
 from twinledger.exchange.tables.times.intervals import METER, LongTable
 from twinledger.exchange.tables.times.stated_zones import stated_zone
 from twinledger.exchange.tables.times.time_columns import is_clock
@@ -46,10 +46,11 @@ def stacked(
     columns = Columns(table, first, mapping, doubts)
     starts = own or [it for it in dated if it in columns.free]
     clocks = columns.mostly(is_clock, (it + 1 for it in starts if it + 1 in columns.free))
+    ends = [it for it in _ends(table, columns, starts, clocks) if it not in own]
+    starts = [it for it in starts if it not in ends]
     times = [[it, it + 1] if it + 1 in clocks else [it] for it in starts]
     counters = _counters(table, columns, starts)
-    for index in (*starts, *clocks, *counters):
-        columns.free.pop(index, None)
+    columns.free = dict.fromkeys(sorted({*columns.free} - {*starts, *clocks, *ends, *counters}))
     zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
     needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
     side = _side_of_values(table, columns, starts)
@@ -76,14 +77,24 @@ def stacked(
     keys = {
         it[0]: [i for i in groups if owners[i] == it or (shift and i < starts[0])] for it in times
     }
-    declared = {*columns.typed(), *(names if is_chosen else ())}
-    _check_sensors(table, first, columns, owners, keys, declared, doubts)
+    _check_sensors(
+        table,
+        first,
+        columns,
+        owners,
+        keys,
+        {*columns.typed(), *(names if is_chosen else ())},
+        doubts,
+    )
     columns.check_names({i: it for i, it in names.items() if i not in renamed})
     doubts.stop_if_any()
-    notes = [f"each of the columns {table.labels(starts)} has the times of the values"]
-    notes[0] += f" {side or 'after'} it"
-    notes += [f"each name in {table.labels(groups)} has series of its own"] if groups else []
-    notes += [f"row numbers left out: {table.labels(counters)}"] if counters else []
+    sentences = {
+        f"each of the columns {{}} has the times of the values {side or 'after'} it": starts,
+        "each name in {} has series of its own": groups,
+        "row numbers left out: {}": counters,
+        "ends of intervals left out: {}": ends,
+    }
+    notes = [text.format(table.labels(it)) for text, it in sentences.items() if it]
     units = {it: table.unit(it) for it in names}
     header = [table.reference(starts[0]), "series", "value", "unit"]
 
@@ -123,6 +134,16 @@ def stacked(
         unit=tuple(map(by_series, mapping.unit)),
         convert=tuple(map(by_series, mapping.convert)),
     )
+
+
+def _ends(
+    table: Table, columns: Columns, starts: Sequence[int], clocks: Sequence[int]
+) -> list[int]:
+    """Returns the columns right after a time that hold the end of its interval."""
+    after = [it + 1 + (it + 1 in clocks) for it in starts]
+    named = [it for it in after if it in columns.free and END_WORDS.search(words(table.header[it]))]
+    ends = columns.mostly(lambda it: looks_like_time(it) or is_clock(it), named)
+    return ends + columns.mostly(is_clock, (it + 1 for it in ends if it + 1 in columns.free))
 
 
 def _side_of_values(table: Table, columns: Columns, starts: Sequence[int]) -> str:

@@ -31,6 +31,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 FIRST: Final = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
 _HALF_DAY: Final = re.compile(r"(?i)\d\s?[ap]\.? ?m\b")
 _DATES_MAX: Final = 100_000
+_BILL_DAYS_MIN: Final = 20
 _MONTH_DAYS: Final = range(28, 32)
 
 
@@ -126,6 +127,11 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
     monthly = [it for it in fitting if all(abs(n) in _MONTH_DAYS for n in steps[it])]
     if len(monthly) == 1 and len(dates) > YEAR_MONTHS:
         return monthly[0]
+    # Bills come weeks apart. Closer dates may be in order only because they were sorted as texts.
+    ordered = [it for it in fitting if min(steps[it]) > 0 or max(steps[it]) < 0]
+    are_bills = len(ordered) == 1 and min(map(abs, steps[ordered[0]])) >= _BILL_DAYS_MIN
+    if are_bills and len(dates) > YEAR_MONTHS and not daily:
+        return ordered[0]
     if len(daily) != 1:
         return None
     # Whole days may be a typical day of each month, or the first of each since January.

@@ -1,7 +1,7 @@
 """Reads the columns of times of a table of samples."""
 
 import re
-from collections.abc import Callable, Container, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from decimal import Decimal
 from itertools import repeat
 from operator import sub
@@ -123,7 +123,7 @@ class TimeReader:
         self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
         self._zone = self._clocks.zone
         self._passes: dict[Hashable, int] | None = None
-        self._open_pairs: Container[Hashable] = ()
+        self._open_causes: dict[Hashable, str] = {}
         self._pairs_cause = ""
         self._is_started, self._setback = bool(mapping.start), ""
         self._midnight_ends_day = parts.is_marked("end")
@@ -154,9 +154,12 @@ class TimeReader:
         return [*cut, *self._clocks.warnings, *filter(None, [self._setback])]
 
     def is_padding(self, block: Block, index: int, cause: str) -> bool:
-        """Returns whether a row without a time is empty, or only fills up its day."""
+        """Returns whether a row without a time has at most a date, or only fills up its day."""
         if cause not in (SKIPPED_TIME, REPEATED_TIME, BEYOND_DAY, self._pairs_cause):
-            return not any(map(written, block.row(index)[1]))
+            clocks = self._parts.clock_columns
+            dates = {*self._columns} - {*clocks} if clocks else ()
+            cells_at = enumerate(map(written, block.row(index)[1]))
+            return all(not it or (i in dates and looks_like_time(it)) for i, it in cells_at)
         cells = (written(block.columns[each][index]).lower() for each in self._values)
         zeros = "0.," if cause is BEYOND_DAY else ""
         return all(each.strip(zeros) in GAPS_AMONG_NUMBERS for each in cells)
@@ -206,8 +209,8 @@ class TimeReader:
                 if offsets[0] < offsets[1]:
                     times.faults[index] = SKIPPED_TIME, text
                 elif (which := self._pass_of(block.lines[index], key)) is None:
-                    is_paired = (block.lines[index], key) in self._open_pairs
-                    times.faults[index] = self._pairs_cause if is_paired else REPEATED_TIME, text
+                    cause = self._open_causes.get((block.lines[index], key), REPEATED_TIME)
+                    times.faults[index] = cause, text
                 else:
                     times.times_us[index] = changing[text] - offsets[which]
         if changing and not self._parts.is_marked("local"):
@@ -411,7 +414,16 @@ class TimeReader:
                     "the pairs of the repeated hour are in the order of time"
                 )
             elif not isinstance(self._table, LongTable):  # whose columns no option can name
-                self._open_pairs, self._pairs_cause = hours.paired, self._cause_of_pairs()
+                self._pairs_cause = self._cause_of_pairs()
+                self._open_causes = dict.fromkeys(hours.paired, self._pairs_cause)
+            if self._parts.is_marked("once"):
+                self._passes = dict.fromkeys(hours.once, 0) | self._passes
+                self._parts.remarks.append("a repeated hour that is written once is summer time")
+            elif not isinstance(self._table, LongTable):
+                option = self._parts.option(self._columns[-1], "once")
+                time = "\n".join(option[self._table.has_added_column :])
+                cause = Finding("", REPEATED_TIME, Weight.STOP, options="zone time", time=time)
+                self._open_causes |= dict.fromkeys(hours.once, cause)
         return self._passes.get((line, key))
 
     def _cause_of_pairs(self) -> Finding:

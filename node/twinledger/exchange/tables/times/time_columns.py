@@ -20,7 +20,12 @@ from twinledger.exchange.tables.time_headers import (
     names_time,
     words,
 )
-from twinledger.exchange.tables.times.stated_zones import NAME_AFTER_TIME, ZONE_CELL, is_utc
+from twinledger.exchange.tables.times.stated_zones import (
+    NAME_AFTER_TIME,
+    ZONE_CELL,
+    is_utc,
+    stated_zone,
+)
 from twinledger.exchange.tables.times.time_numbers import (
     PLAIN_NUMBER,
     YEAR,
@@ -88,12 +93,16 @@ def take_times(
         return []
     if len(choices) > 1:
         indexes = dict.fromkeys(it for each in choices for it in each)
+        answers = [_answer(table, columns, it, choices) for it in choices[:_ANSWERS_MAX]]
+        if _stand_apart(columns, choices) and can_stack(table, columns, choices):
+            own = [f"{table.reference(it[0])}=own" for it in choices]
+            answers.append(FileAnswer("each value is of the last time before it", {"time": own}))
         doubts.add(
             f"the time may be in the columns {table.labels(indexes)}: add --time COL, or twice for"
             " a date and a time of day; if they belong to different values, also choose those with"
             f" --column COL{advice}",
             "time column id",
-            answers=[_answer(table, columns, it, choices) for it in choices[:_ANSWERS_MAX]],
+            answers=answers,
         )
         return []
     (times,) = choices
@@ -116,6 +125,7 @@ def _answer(
     label = f"it is in {'column ' * options['time'][0].isdigit()}{listed(map(table.label, times))}"
     lasts = sorted({it[-1] for it in choices})
     is_alike = {table.header[it] for it in lasts} == {table.header[lasts[0]] or None}
+    is_alike |= _stand_apart(columns, choices) and not can_stack(table, columns, choices)
     if (
         lasts[1:]
         and is_alike
@@ -127,7 +137,24 @@ def _answer(
         if values := [it for it in columns.free if times[-1] < it < end]:
             label = f"only {table.labels(values)}, at the times in column {times[-1] + 1}"
             options["column"] = list(map(table.reference, values))
+    elif _stand_apart(columns, choices):
+        label += ", for all values"
+        options["ignore"] = [table.reference(i) for it in choices if it != times for i in it]
     return FileAnswer(label, options)
+
+
+def _stand_apart(columns: Columns, choices: list[list[int]]) -> bool:
+    """Returns whether other columns follow each of several whole times."""
+    ends = [*(it[0] for it in choices[1:]), max(columns.free) + 1]
+    return all(it[-1] + 1 < end for it, end in zip(choices, ends, strict=True))
+
+
+def can_stack(table: Table, columns: Columns, times: list[list[int]]) -> bool:
+    """Returns whether --time COL=own reads these times: whole or with a clock, and of one zone."""
+    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
+    return len(zones) == 1 and all(
+        it[1:] in ([], [it[0] + 1]) and columns.mostly(is_clock, it) == it[1:] for it in times
+    )
 
 
 def is_clock(text: str) -> bool:
@@ -316,7 +343,24 @@ class TimeFinder:
         ]
         # Of several dates, each goes with the time of day beside it.
         pairs = [it for it in choices if it[1:2] == [it[0] + 1]]
-        return pairs if len(pairs) == len({it[0] for it in choices}) > 1 else choices
+        return self._in_utc(pairs) if len(pairs) == len({it[0] for it in choices}) > 1 else choices
+
+    def _in_utc(self, pairs: list[list[int]]) -> list[list[int]]:
+        """Narrows two dates with their clocks to those in UTC, if the others are the local ones."""
+        exact = [it for it in pairs if all(is_utc(heading_of(self._table, i)) for i in it)]
+        if len(exact) != 1 or pairs[2:]:
+            return pairs
+        texts = (map(" ".join, zip(*map(self._columns.cells, it), strict=False)) for it in pairs)
+        rows = list(zip(*texts, strict=False))
+        for order in ORDERS:
+            with suppress(ValueError):
+                times = ([parse_date_and_clock(it, order).clock_us for it in two] for two in rows)
+                (gap_us,) = {a - b for a, b in times}
+                if abs(gap_us) < DAY_US and not gap_us % (HOUR_US // 4):
+                    self.spare.update(*pairs)
+                    self.reason = "which states its zone"
+                    return exact
+        return pairs
 
     def _numbered_dates(self, among: Sequence[int]) -> list[int]:
         if self._mapping.time_format not in (None, *ORDERS):

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from decimal import Decimal
+from itertools import pairwise
 from typing import Final
 
 from twinledger.exchange.tables.time_headers import DATE_WORDS, names_time, part_named, words
@@ -36,6 +37,7 @@ _UNITS: Final = lazy_pattern(
 )
 _EXPONENT: Final = lazy_pattern(r"1\.[0-9]{7,20}[eE]\+?[01]?[0-9]")
 """With fewer digits, a spreadsheet has rounded the time away."""
+_TICKS_MIN: Final = 20
 _HOURS_MIN: Final = 4
 _EPOCH_SECONDS: Final = range(10**9, 2**31)
 _SPREADSHEET_DAYS: Final = range(32_874, 51_136)
@@ -114,7 +116,8 @@ def likely_formats(number: str) -> dict[str, str]:
 
 def _counted_format(header: str, numbers: list[str], length: int) -> str | None:
     form, unit = _COUNTED.get(length), time_unit_in(header)
-    if not form or not names_time(header) or _OTHER_ORIGIN.search(words(header)):
+    is_time = names_time(header) or (not header.strip() and _tick(numbers))
+    if not form or not is_time or _OTHER_ORIGIN.search(words(header)):
         return None
     if form == "excel":  # under "Time", these may be the seconds of a day
         is_date = DATE_WORDS.search(words(header)) or "excel" in words(header)
@@ -123,6 +126,14 @@ def _counted_format(header: str, numbers: list[str], length: int) -> str | None:
     scale = UNITS_NS["s"] // UNITS_NS[form]
     fits = nearly_all(lambda it: int(number_in(it)) // scale in _EPOCH_SECONDS, numbers)
     return form if fits and unit in (None, form) else None
+
+
+def _tick(numbers: list[str]) -> bool:
+    """Returns whether many numbers rise by one step, as neither a meter nor row numbers do."""
+    steps = sorted(b - a for a, b in pairwise(map(number_in, numbers)))
+    if len(numbers) < _TICKS_MIN or steps[0] <= 0:
+        return False
+    return steps[len(steps) // 10] == steps[-len(steps) // 10] > 1
 
 
 def fits_pattern(pattern: str | None, numbers: Collection[str]) -> bool:

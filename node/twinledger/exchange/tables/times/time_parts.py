@@ -85,7 +85,9 @@ _DISTINCT_MAX: Final = 100_000
 def time_option(table: Table, option: str) -> tuple[str, str]:
     """Splits a value of --time into its column and its meanings, such as "end" or "hour,end"."""
     column, _, meaning = option.rpartition("=")
-    is_known = {"start", "end", "local", "own", "paired", *_PARTS}.issuperset(meaning.split(","))
+    is_known = {"start", "end", "local", "own", "paired", "once", *_PARTS}.issuperset(
+        meaning.split(",")
+    )
     return (column, meaning) if column and is_known and table.find(option) is None else (option, "")
 
 

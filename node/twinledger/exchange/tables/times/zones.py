@@ -78,12 +78,14 @@ class RepeatedHours:
     Attributes:
         paired: The passes of rows that have each time twice in turn, if they are in the order of
             their times. Sorting by the clock may have swapped them.
+        once: The rows of an hour that their series runs through only once.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._passes: dict[Hashable, int] = {}
         self.paired: dict[Hashable, int] = {}
+        self.once: set[Hashable] = set()
         self._passes_in_file: dict[Hashable, int] = {}
         self._last_us: dict[Hashable, int] = {}
         self._open: dict[Hashable, _Stretch] = {}
@@ -140,6 +142,8 @@ class RepeatedHours:
             # Rows of different series may share a time; within a series that is the jump.
             steps = [direction * (b - a) for a, b in pairwise(clocks_us)]
             jumps = [i for i, step in enumerate(steps) if step < (0 if key is None else 1)]
+            if not jumps and key is not None:
+                self.once.update(stretch.rows)
             if len(jumps) == 1:
                 readings.append(
                     [int((i > jumps[0]) == (direction > 0)) for i in range(len(clocks_us))]

@@ -1,0 +1,104 @@
+"""Tables with more than one time in a row, and times that need no question."""
+
+import pytest
+
+from tests.support.exchange.tables import read
+from twinledger.exchange.questions import FileAmbiguous
+
+PAIR = "2026-03-{0},10:{1:02}"
+WHOLE = "2026-03-{0} 10:{1:02}"
+
+
+@pytest.fixture
+def table(tmp_path):
+    return lambda *lines, **options: read(
+        tmp_path, "\n".join(lines) + "\n", **{"twin": "p", "zone": "UTC", **options}
+    )
+
+
+@pytest.mark.parametrize("options", [{}, {"column": "b"}])
+@pytest.mark.parametrize(("equal_rows", "left_rows"), [(0, 30), (29, 30), (30, 25)])
+@pytest.mark.parametrize(
+    ("left", "right", "form"),
+    [
+        ("DATE_FROM,DATE_TO", "DATE_FROM,DATE_TO", f"{WHOLE},{WHOLE}:59"),
+        ("From,To", "Start UTC,End UTC", f"{WHOLE},{WHOLE}:59"),
+        ("Start", "End", WHOLE),
+        ("Stamp UTC", "Local stamp", WHOLE),
+        ("Date,Time", "Date,Time", PAIR),
+        ("Date,Time", "Date 2,Time 2", PAIR),
+        ("Startdatum,Startzeit", "Enddatum,Endzeit", PAIR),
+        ("Date (UTC),Time (UTC)", "Date (LST),Time (LST)", PAIR),
+        ("Period", "Period", WHOLE + " - 11:00"),
+        ("timestamp", "timestamp 2", "1773{0}{1:02}00"),
+        ("start time", "end time", "1773{0}{1:02}00"),
+        ("Year,Month,Day,Hour,Minute", "Year,Month,Day,Hour,Minute", "2026,3,{0},10,{1}"),
+    ],
+)
+def test_no_table_gets_the_times_of_its_neighbour(
+    table, left, right, form, equal_rows, left_rows, options
+):
+    lefts = [f"{left},a", *(f"{form.format(14, n)},{n}.5" for n in range(left_rows))]
+    lefts += ["," * lefts[0].count(",")] * (30 - left_rows)
+    rights = [
+        f"{right},b",
+        *(f"{form.format(14 + (n >= equal_rows), n)},{n}.25" for n in range(30)),
+    ]
+    lines = list(map(",".join, zip(lefts, rights, strict=True)))
+    try:
+        readings = [table(*lines, **options)]
+    except FileAmbiguous as error:
+        answers = [
+            it for it in error.questions[0].answers if it.label.startswith(("each", "only b"))
+        ]
+        readings = [table(*lines, **{**options, **it.options}) for it in answers]
+    assert table(*rights).series["p b"] in [it.series["p b"] for it in readings]
+
+
+@pytest.mark.parametrize(
+    ("header", "form"),
+    [
+        ("Startdatum,Startuhrzeit,Enddatum,Enduhrzeit", f"{PAIR},{PAIR}:59"),
+        ("Date (LST),Time (LST),Date (UTC),Time (UTC)", "2026-03-13,23:{1:02}," + PAIR),
+        ("timestamp,a,timestamp_local", WHOLE + "Z,1.5,2026-03-14 05:{1:02}Z"),
+        ("Date / time local,a,Date local (y/M/d),Time local (hh:mm)", f"{WHOLE},1.5,{PAIR}"),
+    ],
+)
+def test_a_second_date_and_clock_of_the_same_row_need_no_question(table, header, form):
+    reading = table(f"{header},b", *(f"{form.format(14, n)},2.5" for n in range(3)))
+    assert reading.series["p b"][0] == ("2026-03-14T10:00:00Z", 2.5)
+
+
+def test_evenly_rising_counts_without_a_header_are_times(table):
+    assert table(",a", *(f"{1660315243 + 10 * n},1.5" for n in range(20))).times[0][:4] == "2022"
+    with pytest.raises(FileAmbiguous):
+        table(",a", *(f"{1660315243 + n * n},1.5" for n in range(20)))
+
+
+def test_headers_from_00_to_23_are_hours(table):
+    reading = table("date" + "".join(f",{n:02}" for n in range(24)), "2026-03-14" + ",1.5" * 24)
+    assert reading.times[-1] == "2026-03-14T23:00:00Z"
+
+
+def test_bills_of_over_a_year_show_the_order_of_their_dates(table):
+    rows = [f"{n % 12 + 1}/{8 + n % 4}/{2020 + n // 12},1" for n in range(14)]
+    assert table("date,a", *rows).times[0][:10] == "2020-01-08"
+
+
+def test_a_date_without_a_clock_is_refused_only_with_readings(table):
+    rows = [f"2026-03-14,{n},1.5" for n in range(1, 25)]
+    reading = table("Date,Hour,a", *rows, "2026-03-15,,", "2026-03-15,,7", "2026-03-15,1,2")
+    assert reading.refused_lines == [27]
+
+
+def test_a_last_row_that_spans_all_others_is_a_total(table):
+    rows = [f"2026-03-{a},2026-03-{b},{b - a}" for a, b in ((14, 15), (15, 16), (14, 16))]
+    assert table("From,To,a", *rows).values == [1, 1]
+    named = map(",".join, zip(rows, "xxy", strict=True))
+    assert table("From,To,a,Meter", *named, group_by="Meter").values == [1, 1, 2]
+
+
+def test_an_autumn_hour_that_is_written_once_can_be_kept(table):
+    lines = "time,a", *(f"2025-10-26 0{n}:30,{n}" for n in (1, 2, 3))
+    assert table(*lines, zone="Europe/Berlin").refused_lines == [3]
+    assert table(*lines, zone="Europe/Berlin", time="time=once").times[1][11:16] == "00:30"
