@@ -79,6 +79,8 @@ def test_several_units_in_a_series_are_converted_on_request(tmp_path, header, ga
     [
         f"time,Level,Temp\n1,{T1},1.5,20\n2,{T2},2.5,21\n",
         f'\ufeff"time",Level,Temp\n\ufeff"{T1}",1.5,20\n\ufeff"{T2}",2.5,21\n',
+        f"# Col. 1: Time\n# Col. 2: Level\n# Col. 3: Temp\n{DATA}",
+        f"time,,Level,Temp,\n{DATA.replace(',', ',,')}",
         f"time,Level,Temp,Event\n{DATA}",
         f'"time" ,"Level" ,"Temp"\n"{T1}" ,1.5,20\n"{T2}" ,2.5,21\n',
         "Weir 3, east\nDate Time Level Temp\n2026-03-01 08:50 1.5 20\n2026-03-01 08:55  2.5 21\n",
@@ -306,3 +308,7 @@ def test_times_that_begin_again_with_other_readings_are_another_part(tmp_path):
         "p Meter/a",
         "p Meter part 2/a",
     ]
+
+
+def test_a_header_may_have_another_separator(tmp_path):
+    assert [*read(tmp_path, f"Date\tTime\tLevel\tTemp\n{DATA * 9}", twin="p").series] == [*RIGHT]

@@ -117,3 +117,9 @@ def test_one_shared_time_shows_that_an_id_may_name_sensors(tmp_path):
     text = forty("Period ID", [12] * 59, 0) + "2026-03-01T08:00Z,13,20\n"
     with refused(Code.FILE_AMBIGUOUS, "--group-by 'Period ID'"):
         read(tmp_path, text, twin="p")
+
+
+def test_several_numbers_together_may_name_a_sensor_and_a_reading_never_does(tmp_path):
+    rows = (f"{t},{10 * a + n},{a},{n}\n" for t in (T1, T2) for a in (1, 2) for n in (1, 2))
+    with refused(Code.FILE_AMBIGUOUS, "or --group-by Adr --group-by Nr for sensors"):
+        read(tmp_path, f"time,E [kWh],Adr,Nr\n{''.join(rows)}", twin="p")

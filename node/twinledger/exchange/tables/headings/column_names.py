@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import pairwise, product
 from typing import Final
 
 from twinledger.exchange.tables.cells import name_in, written
@@ -11,6 +12,9 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.time_headers import names_time
 from twinledger.ledger.patterns import lazy_pattern
 
+_LISTED: Final = lazy_pattern(
+    r"(?i)\W{0,4}(?:col(?:umn|\.)?|field|spalte) ?(\d{1,3}) ?[:=] ?(\S.*)"
+)
 _GROUPS_MIN: Final = 3
 _OF_NEIGHBOUR: Final = lazy_pattern(
     r"(?i)(flags?|status|state|quality|qualität|qualifier|q[acf]?|units?|einheit)\W*"
@@ -22,6 +26,33 @@ def names_in(row: Shape) -> list[str]:
     """Returns all cells of a row as names."""
     # Files that were joined or saved twice have a further byte-order mark.
     return [name_in(written(cell).lstrip("\ufeff")) for cell in row.row[1]]
+
+
+def names_in_titles(titles: Sequence[Shape], width: int) -> list[str]:
+    """Returns the names in a list such as "Column 2: Flow", or in a line with another separator."""
+    lines = [" ".join(each.filled) for each in titles]
+    listed = [each for each in map(_LISTED.fullmatch, lines) if each]
+    if [int(each[1]) for each in listed] == [*range(1, width + 1)]:
+        return [each[2] for each in listed]
+    for line, mark in product(lines[-1:], "\t;,"):
+        names = [each.strip() for each in line.split(mark)]
+        if len(names) == width + 1 and all(map(names_time, names[:2])):
+            names[:2] = [" ".join(names[:2])]
+        if len(names) == width and names_time(names[0]) and not Shape((0, names)).has_data:
+            return names
+    return []
+
+
+def realigned(names: list[str], data: Sequence[Shape], time: int) -> list[str]:
+    """Moves the names above their values, where empty cells pad a table for the eye."""
+    filled = sorted({index for row in data for index, text in enumerate(row.texts) if text})
+    given = list(filter(None, names))
+    if len(filled) != len(given) or filled[-1] >= len(names) or not names[time]:
+        return names
+    if any(right - left == 1 for left, right in pairwise(filled)):
+        return names
+    by_column = dict(zip(filled, given, strict=True))
+    return [by_column.get(index, "") for index in range(len(names))]
 
 
 def completed_names(

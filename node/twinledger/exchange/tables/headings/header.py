@@ -8,7 +8,12 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.headings.column_names import completed_names, names_in
+from twinledger.exchange.tables.headings.column_names import (
+    completed_names,
+    names_in,
+    names_in_titles,
+    realigned,
+)
 from twinledger.exchange.tables.headings.header_rows import HEADING_ROWS_MAX, Above, find_data
 from twinledger.exchange.tables.headings.heading import Heading, has_split_number
 from twinledger.exchange.tables.headings.shapes import (
@@ -163,7 +168,10 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     strays = [each.row for each in heading.titles if each.hides_readings and not each.is_comment]
     heading.strays = strays if strays[1:] and not start else []
     if header is None:
+        if mapping.header_row is None:
+            heading.header = names_in_titles(heading.titles, len(heading.header)) or heading.header
         return heading
+    heading.header = realigned(heading.header, run, anchor.column)
     _fit_width(heading, run, anchor)
     _check_width(name, heading, run, mapping)
     below = [

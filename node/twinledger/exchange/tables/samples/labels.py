@@ -135,6 +135,27 @@ def cells_of(block: Block, columns: Sequence[int]) -> Iterator[_Cells]:
     return zip(*(block.columns[each] for each in columns), strict=True) if columns else repeat(())
 
 
+def telling_columns(block: Block, known: list[int], among: Iterable[int]) -> list[int]:
+    """Returns the first columns that tell apart the rows which agree in the `known` ones.
+
+    The labels of sensors return at every time, so they are about as many as the rows of one time.
+    """
+    counts, rows = Counter(cells_of(block, known)), len(block.lines)
+    if 4 * len(counts) >= 3 * rows:
+        return []
+    labels_max, distinct, chosen = (
+        min(2 * max(counts.values()), rows // 2),
+        len(counts),
+        list[int](),
+    )
+    for index in among:
+        if len({*cells_of(block, [*chosen, index])}) <= labels_max:
+            more = len({*cells_of(block, [*known, *chosen, index])})
+            if 10 * more > 11 * distinct:
+                chosen, distinct = [*chosen, index], more
+    return chosen if 10 * distinct >= 9 * rows else []
+
+
 def takes_turns(steps: Sequence[tuple[Hashable, Hashable]]) -> bool:
     """Returns whether each label is mostly followed by one other, for two rounds or more."""
     usual = {a: count for (a, b), count in Counter(steps).most_common()[::-1] if a != b}

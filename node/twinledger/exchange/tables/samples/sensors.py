@@ -7,18 +7,22 @@ surveyed, and whatever it does not prove is asked.
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from itertools import islice, pairwise
+from itertools import pairwise
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.headings.shapes import DIGITS, EMPTY, NUMBER, WORD, form_of
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.samples.labels import LabelSurvey, cells_of, takes_turns
+from twinledger.exchange.tables.samples.labels import (
+    LabelSurvey,
+    takes_turns,
+    telling_columns,
+)
 from twinledger.exchange.tables.table import Block, Table
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.digits import SAMPLE_CODE
-from twinledger.inputs.headers import is_mere_word
+from twinledger.inputs.headers import is_mere_word, may_be_label
 from twinledger.inputs.numerals import CURRENCIES, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.values import BOOLEANS
@@ -38,7 +42,7 @@ _QUANTITY: Final = lazy_pattern(
 _SENSOR: Final = (
     r"(sensor|tag|channel|device|meter|asset|kanal|gerat|zahler|messstelle|messpunkt|stations?|stn"
     r"|site|logger|probe|node|port|chamber|location|room|raum|zone|region|area|plant|building|well"
-    r"|inverter|turbine|machine|pump|line|host|point|serial|mpan|mprn|nmi|mac|subject|patient|ort"
+    r"|inverter|turbine|machine|pump|line|host|point|serial|mpan|mprn?|nmi|mac|subject|patient|ort"
     r"|standort|capteur|compteur|estacion|stazione|city|country|depth|height|phase|register"
     r"|vehicle|truck|fridge|freezer|slave|address|account|tank|plot|animal|instrument"
     r"|topic|(dev ?)?eui|imei|receiver|contador)"
@@ -47,7 +51,7 @@ _NAMING: Final = lazy_pattern(rf"(.* )?({_SENSOR}( ?{_ID})?|id|name|identifier|e
 _ENDS_IN_SENSOR: Final = lazy_pattern(rf"(.* )?{_SENSOR}( ?{_ID})?")
 _NUMBERING: Final = lazy_pattern(
     rf"(.* )?{_SENSOR} ?{_ID}|id|sensor|tag|channel|device|kanal|gerat|messstelle|stn"
-    r"|mpan|mprn|nmi"
+    r"|mpan|mprn?|nmi"
 )
 """Numbers below these are names. Those below "room" or "depth" may be readings."""
 STATE: Final = lazy_pattern(
@@ -63,6 +67,9 @@ _STATE_CELL: Final = lazy_pattern(
     r"|(mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?"
 )
 _SERIAL: Final = lazy_pattern(r"\d{7,}")
+_PLACE: Final = lazy_pattern(
+    r"depth|height|altitude|tiefe|hohe|distance|range|frequency|wavelength"
+)
 _COMPASS: Final = lazy_pattern(r"[NSEWO]{1,3}")
 _READINGS_MAX: Final = 4
 _ROWS_MIN: Final = 20
@@ -141,20 +148,19 @@ class SensorSearch:
         self, first: Block, times: list[int], keys: list[int], declared: set[int | None]
     ) -> Sensors:
         """Takes the columns that name series already, and those that options declare as values."""
-        candidates = (self._texts | self._ids) - declared
+        candidates = set(filter(self._may_be_label, (self._texts | self._ids) - declared))
         numbers = [
             each for each in self._headers if each not in self._texts and each not in self._ids
         ]
         rest = [each for each in numbers if each not in declared]
         candidates.update(it for it in rest if self._may_number(it, is_first=it == numbers[0]))
-        if (
-            rest
-            and numbers[1:]
-            and 4 * len({*cells_of(first, times + keys)}) < 3 * len(first.lines)
-        ):
-            candidates.update(
-                islice((it for it in rest if _tells_apart(first, times + keys, it)), 1)
-            )
+        among = [
+            it for it in self._headers if it in candidates or (numbers[1:] and it not in declared)
+        ]
+        telling = (
+            telling_columns(first, times + keys, filter(self._may_be_label, among)) if among else []
+        )
+        candidates.update(telling)
         if not candidates or len(self._headers) == 1:
             return Sensors()
         readings = sorted(numbers, key=lambda it: it not in declared)[:_READINGS_MAX]
@@ -163,6 +169,9 @@ class SensorSearch:
         for index in sorted(candidates, key=lambda it: (not self._is_quantity(it), it)):
             roles[self._role(survey, index)].append(index)
         named = roles[_Role.SENSOR] + roles[_Role.LIKELY]
+        if telling:  # no further column is needed to tell the rows of one time apart
+            others = [it for it in roles[_Role.POSSIBLE] if not survey.shares_times(it)]
+            roles[_Role.POSSIBLE] = [it for it in (*telling, *others) if it not in named]
         chosen = survey.independent(named + roles[_Role.POSSIBLE]) or roles[_Role.LAST_RESORT][:1]
         return Sensors(
             sorted(chosen, key=lambda it: (self._is_quantity(it), it)),
@@ -184,6 +193,13 @@ class SensorSearch:
         header = self._headers[index]
         is_state = STATE.search(header) and not _ENDS_IN_SENSOR.fullmatch(header)
         return bool(self._is_quantity(index) or _NAMING.fullmatch(header)) and not is_state
+
+    def _may_be_label(self, index: int) -> bool:
+        """Returns False for what is plainly measured. A depth has a unit, and may still be one."""
+        header, unit = self._headers[index], self._table.unit(index)
+        is_measured = read_unit(unit) and not may_be_label(unit)
+        is_value = VALUE.fullmatch(header) and index not in self._texts
+        return bool(_PLACE.search(header)) or not (is_measured or is_value)
 
     def _may_number(self, index: int, *, is_first: bool) -> bool:
         """Returns whether the first numbers of a column may be those of sensors."""
@@ -283,13 +299,6 @@ def ask_for_sensors(
     doubts.add(
         f"{problem}: {advice}", "series_column twin_column group_by text number", answers=answers
     )
-
-
-def _tells_apart(first: Block, times: list[int], index: int) -> bool:
-    """Returns whether a few recurring numbers make the rows of each time differ."""
-    rows = len(first.lines)
-    is_few = 2 * len({*first.columns[index]}) <= rows and form_of(first.columns[index][0]) == NUMBER
-    return is_few and 50 * len({*cells_of(first, [*times, index])}) >= 49 * rows
 
 
 def _is_unique(counts: Counter[str]) -> bool:
