@@ -18,6 +18,7 @@ from twinledger.exchange.tables.exported import read_exported
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.members import Members
 from twinledger.exchange.tables.reading import read_arrow, read_table
+from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import (
     errors_naming,
@@ -87,10 +88,11 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     form = format_of(path, name)
     if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
-    if form is Format.XLSX and (exported := read_exported(path, name, mapping.sheet)):
+    sheet = None if mapping.sheet == ALL_SHEETS else mapping.sheet
+    if form is Format.XLSX and (exported := read_exported(path, name, sheet)):
         return exported
     is_tar_file = form is Format.PACKAGE and is_tar(path, name)  # it begins with any file's name
-    if not is_tar_file and (records := read_graph(path, name, mapping.sheet)) is not None:
+    if not is_tar_file and (records := read_graph(path, name, sheet)) is not None:
         return records
     return (_read_package if form is Format.PACKAGE else read_table)(path, name, mapping)
 

@@ -64,6 +64,12 @@ def test_an_answer_does_not_reach_a_file_that_has_no_such_question(command, file
     assert [each["files"] for each in others] == [["data.csv"]] * 2
 
 
+def test_the_hints_of_a_stop_are_also_in_its_json(command, file):
+    log = file("time,a", *(f"2026-03-01 08:0{i},-999" for i in range(9)))
+    stopped = command("import", log, "--twin", "hinted", "--dry-run", "--json")
+    assert "--gap -999" in json.loads(stopped.stderr)["hints"][0]
+
+
 def test_a_saved_option_is_taken_back_by_spelling_out_the_others(command, file):
     saved = file('twin = "one"', 'zone = "UTC"', name="saved.toml")
     name = file("time,twin,a", "2026-03-01 08:00,fan,1")

@@ -66,11 +66,14 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         step = "run the command that is right" if len(own) > 1 else "run"
         if len({repr(with_answers({}, it).get("table")) for it in inquiry.solutions}) > 1:
             step = "for each table that you want, run the command that is right"
+        if len({with_answers({}, it).get("sheet") for it in inquiry.solutions}) > 1:
+            step = "for each sheet that you want, run the command that is right"
         if any(placeholder("")[:-1] in each.command for each in own):
             step = f"replace each '{placeholder('...')}', and {step}"
         lines += [f"Next: {step}:", *_command_lines(own)] if own else []
     if wants_json():
-        _print_json(error, commands, questions=to_json(error.questions))
+        hints = [it for each in error.inquiries for it in each.hints]
+        _print_json(error, commands, questions=to_json(error.questions), hints=hints)
     else:
         click.echo("\n".join(lines), err=True)
     click.get_current_context().exit(1)

@@ -13,7 +13,7 @@ from twinledger.exchange.option_kinds import REPEATABLE
 from twinledger.exchange.tables.mapping import TableMapping
 
 _HELP: Final = {
-    "sheet": ("NAME", "The sheet of a spreadsheet."),
+    "sheet": ("NAME", "The sheet of a spreadsheet; import takes '*' for all."),
     "table": ("NAME", "Read only this file of a zip, tar or folder; * is any text. Repeatable."),
     "combine": ("HOW", "Series of one name from several tables or sensors: apart or join."),
     "encoding": ("NAME", "The encoding of a CSV file, such as cp1250."),

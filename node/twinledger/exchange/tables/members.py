@@ -1,42 +1,32 @@
-"""Finds the tables among the files of a package or a folder, and keeps their sensors apart."""
+"""Finds the tables among the files of a package or a folder."""
 
 import os
 import re
-from collections import Counter, defaultdict
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
-from itertools import pairwise, starmap
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
-from twinledger.exchange.questions import Doubts, FileAmbiguous, FileAnswer
-from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
-from twinledger.exchange.tables.asking.inquiries import Reader
-from twinledger.exchange.tables.asking.siblings import read_beside_others
+from twinledger.exchange.records import Loss, Record
+from twinledger.exchange.tables.combining import Combination, check_only_one
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_description, is_log
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.exchange.tables.text.encodings import unicode_form
-from twinledger.exchange.tables.workbooks.sheets import has_sheet_of_data
+from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS, has_sheet_of_data
 from twinledger.files.user_files import errors_naming, is_of_a_tool
 from twinledger.ledger.errors import Code, LedgerError
 
 _DEPTH_MAX: Final = 3
 _START_CHARACTERS: Final = 2**18
-_ANSWERS_MAX: Final = 8
-_YEAR_US: Final = 31_556_952 * 10**6
 _OF_TOOLS: Final = "are hidden or a tool's"
 _NO_TABLES: Final = (".md", ".rst", ".py", ".r", ".toml", ".yaml", ".yml", ".ini")
-_DATE: Final = (
-    r"(?<!\d)(?:YEAR(?:([-_./]?)[01]\d(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)(?!\d)"
-    r"|(?<![a-z])(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?"
-    r"|sep(tember)?|oct(ober)?|nov(ember)?|dec(ember)?)(?![a-z])"
-)
 
 
 class Member(NamedTuple):
@@ -57,11 +47,9 @@ class Members:
 
     def __init__(self, path: Path, name: str, mapping: TableMapping, scratch: Scratch) -> None:
         """Raises FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option."""
-        if mapping.combine not in (None, "apart", "join"):
-            detail = f"--combine takes apart or join, not {quoted(mapping.combine)}"
-            raise LedgerError(Code.BAD_REQUEST, detail)
         self._name, self._scratch, self._combine = name, scratch, mapping.combine
-        self.mapping = replace(mapping, table=(), combine=None)
+        of_sheets = mapping.combine if mapping.sheet == ALL_SHEETS else None
+        self.mapping = replace(mapping, table=(), combine=of_sheets)
         self._left_out: dict[str, list[str]] = {}
         self._patterns = mapping.table
         with errors_naming(Path(name), Code.FILE_UNREADABLE):
@@ -78,96 +66,18 @@ class Members:
         for cause, names in self._left_out.items():
             yield Loss(f"files in {self._name} that {cause}: {listed(names)}", len(names))
 
-    def only_table(self, reason: str = "") -> Member:
+    def only_table(self) -> Member:
         """Returns the table for a reader that takes one, or raises FILE_AMBIGUOUS."""
-        if len(self.tables) == 1:
-            return self.tables[0]
-        names, doubts = [each.name for each in self.tables], Doubts(self._name)
-        doubts.add(
-            f"it has the tables {listed(map(argument, names))}{reason}: add --table NAME",
-            "table",
-            answers=[FileAnswer(f"only {it}", {"table": [it]}) for it in names[:_ANSWERS_MAX]],
-        )
-        raise doubts.error()
+        check_only_one(self._name, "table", (each.name for each in self.tables))
+        return self.tables[0]
 
     def records(
         self, read: Callable[[Path, str, TableMapping], Iterator[Record]]
     ) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
-        if len(self.tables) > 1:
-            names = listed(argument(each.name) for each in self.tables)
-            yield Note(f"{self._name}: {len(self.tables):,} tables: {names}")
-        spans: dict[str, dict[str, tuple[int, int]]] = {}
         readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
-        prefixes = (yield from self._prefixes(readers)) if self._combine == "apart" else {}
-        for member in readers:
-            for record in self._with_own_start(read_beside_others(member, readers, self.mapping)):
-                if isinstance(record, SampleRun) and record.times_us and member:
-                    if self._combine == "apart":
-                        record.series = " ".join(filter(None, (prefixes[member], record.series)))
-                    elif self._combine is None and self.mapping.twin:
-                        by_member = spans.setdefault(record.series, {})
-                        times_us = [*record.times_us, *by_member.get(member, ())]
-                        by_member[member] = min(times_us), max(times_us)
-                yield record
-        for series, by_member in spans.items():
-            self._check_one_sensor(series, sorted((*it, key) for key, it in by_member.items()))
+        yield from Combination(self._name, "table", readers, self.mapping).records(self._combine)
         yield from self.losses()
-
-    def _prefixes(self, readers: Mapping[str, Reader]) -> Generator[Record, None, dict[str, str]]:
-        """Returns what --combine apart calls each table. Those of one sensor lose their dates."""
-        stems = Counter(map(_stem, readers))
-        prefixes = {it: _stem(it) if stems[_stem(it)] == 1 else it for it in readers}
-        groups = defaultdict[tuple[str, bool], list[tuple[int, int, str]]](list)
-        for member in readers:
-            ends, has_serial = list[int](), True
-            for record in self._with_own_start(read_beside_others(member, readers, self.mapping)):
-                if isinstance(record, SampleRun) and record.times_us:
-                    ends += record.times_us
-                    ends = [min(ends), max(ends)]
-                    has_serial &= "" in dict(record.sensor)
-                    yield Gaps(0)  # the caller may have been cancelled
-            if ends:
-                span = ends[0], ends[1], member
-                groups[_undated(*span).strip(" -_./"), has_serial].append(span)
-        for (name, has_serial), spans in groups.items():
-            is_one_log = all(starmap(_continues, pairwise(sorted(spans))))
-            # If only dates tell the tables apart, the option can mean nothing else.
-            if has_serial or (name and is_one_log and (len(groups) > 1 or len(spans) == 1)):
-                prefixes |= {member: name for _, _, member in spans}
-        return prefixes
-
-    def _check_one_sensor(self, series: str, spans: Sequence[tuple[int, int, str]]) -> None:
-        """Tables continue each other if their times do, and their names differ only in dates."""
-        for earlier, later in pairwise(spans):
-            is_alike = _undated(*earlier).lower() == _undated(*later).lower()
-            if not (is_alike and _continues(earlier, later)):
-                doubts = Doubts(self._name)
-                doubts.add(
-                    f"{argument(earlier[2])} and {argument(later[2])} both have {quoted(series)},"
-                    " perhaps of different sensors: add --combine apart to name each series after"
-                    " its table, --combine join if they are of one sensor, or --table NAME",
-                    "combine table",
-                    answers=[
-                        FileAnswer(
-                            "each table has its own series", {"combine": "apart"}, is_safe=True
-                        ),
-                        FileAnswer("the tables are of the same sensors", {"combine": "join"}),
-                    ],
-                )
-                raise doubts.error()
-
-    def _with_own_start(self, records: Iterator[Record]) -> Iterator[Record]:
-        """Asks for one table if --start is given or needed, since each run has its own."""
-        reason = ", and a start is that of only one"
-        if self.mapping.start:
-            self.only_table(reason)
-        try:
-            yield from records
-        except FileAmbiguous as error:
-            if any("start" in it.options for each in error.questions for it in each.answers):
-                self.only_table(reason)
-            raise
 
     def _in_folder(self, top: Path) -> Iterator[Member]:
         def refuse(error: OSError) -> None:
@@ -288,22 +198,3 @@ class Members:
 def _label(member: Member) -> str:
     what = f" ({member.format.what})" if isinstance(member.format, Unread) else ""
     return argument(member.name) + what
-
-
-def _stem(member: str) -> str:
-    return re.sub(r"(?i)(\.[a-z]{2,7})?(\.gz|\.bz2|\.xz)?$", "", member)
-
-
-def _continues(earlier: tuple[int, int, str], later: tuple[int, int, str]) -> bool:
-    return later[0] >= earlier[1] and later[0] > earlier[0]
-
-
-def _undated(first_us: int, last_us: int, member: str) -> str:
-    """Returns a name without dates near these times. Other numbers may be those of sensors."""
-    years = {1970 + each // _YEAR_US + step for each in (first_us, last_us) for step in (-1, 0, 1)}
-    pattern = _DATE.replace("YEAR", f"(?:{'|'.join(map(str, sorted(years)))})")
-    # A whole date may be that of the export, but a bare year must be one of the data.
-    margin_us = _YEAR_US // 100
-    own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
-    others = {str(each) for each in years if each not in own}
-    return re.sub(f"(?i){pattern}", lambda it: it[0] if it[0] in others else "", _stem(member))

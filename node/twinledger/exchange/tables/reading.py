@@ -1,16 +1,18 @@
 """Recognizes a table's format by its content, and turns the table into records."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
-from twinledger.exchange.records import Record
+from twinledger.exchange.records import Note, Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.asking.untimed import asking_for_names
+from twinledger.exchange.tables.combining import Combination
 from twinledger.exchange.tables.exported import (
     DESCRIBED_COLUMNS,
     exported_relationships,
@@ -26,9 +28,9 @@ from twinledger.exchange.tables.registers import (
     relationship_records,
 )
 from twinledger.exchange.tables.samples.reader import SampleReader
-from twinledger.exchange.tables.table import Table
+from twinledger.exchange.tables.table import Table, argument, listed
 from twinledger.exchange.tables.text.opening import open_text
-from twinledger.exchange.tables.workbooks.sheets import open_sheet
+from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS, Workbook, open_sheet
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
@@ -36,16 +38,36 @@ from twinledger.ledger.errors import Code, LedgerError
 if TYPE_CHECKING:
     import pyarrow as pa
 
+_WORKBOOKS: Final = {*Format} - {Format.TEXT, Format.PARQUET, Format.COMPRESSED, Format.PACKAGE}
+
 
 def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
-    """Yields the records of a file with one table. `name` is what messages call it.
+    """Yields the records of a table, or of all sheets. `name` is what messages call it.
 
     The notes come last. An error may come after some records, so use none before the end.
 
     Raises:
         LedgerError: FILE_AMBIGUOUS, FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option.
     """
-    opened = partial(open_table, path, name)
+    if mapping.sheet == ALL_SHEETS and format_of(path, name) in _WORKBOOKS:
+        return _read_sheets(path, name, mapping)
+    return _read(partial(open_table, path, name, offers_all=True), path, name, mapping)
+
+
+def _read_sheets(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
+    with errors_naming(Path(name), Code.FILE_UNREADABLE):
+        book = Workbook(path, name, mapping.encoding)
+        sheets = book.with_data(mapping) or [book.chosen(None, book.filled)]
+    readers = {it: partial(_read, partial(book.table, it), path, name) for it in sheets}
+    shared = replace(mapping, combine=None)
+    yield from Combination(name, "sheet", readers, shared).records(mapping.combine)
+    if others := [each for each in book.filled if each not in readers]:
+        yield Note(f"{name}: sheets left out: {listed(map(argument, others))}")
+
+
+def _read(
+    opened: Callable[[TableMapping], Table], path: Path, name: str, mapping: TableMapping
+) -> Iterator[Record]:
     with asking_for_names(opened, mapping), showing_lines(path, name, mapping.encoding):
         table = opened(mapping)
         with showing_rows(table):
@@ -60,7 +82,7 @@ def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[
     yield from _records(open_arrow(table, name), mapping)
 
 
-def open_table(path: Path, name: str, mapping: TableMapping) -> Table:
+def open_table(path: Path, name: str, mapping: TableMapping, *, offers_all: bool = False) -> Table:
     """Opens a file in the format that its first bytes show, or raises as `read_table` does."""
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
         form = format_of(path, name)
@@ -73,7 +95,9 @@ def open_table(path: Path, name: str, mapping: TableMapping) -> Table:
                 from twinledger.exchange.tables.parquet import open_parquet  # noqa: PLC0415
 
             return open_parquet(path, name)
-        return (open_text if form is Format.TEXT else open_sheet)(path, name, mapping)
+        if form is Format.TEXT:
+            return open_text(path, name, mapping)
+        return open_sheet(path, name, mapping, offers_all=offers_all)
 
 
 def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:

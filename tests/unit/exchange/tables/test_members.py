@@ -156,7 +156,14 @@ def test_the_dated_files_of_one_sensor_stay_together_when_sensors_are_kept_apart
     files = {"North-2026-03.csv": MARCH, "North-2026-04.csv": APRIL, "south-2026-03.csv": MARCH}
     assert list(read(zip_of(files), combine="apart").series) == ["p North Temp", "p south Temp"]
     overlapping = files | {"North-2026-04.csv": MARCH}
-    assert len(read(zip_of(overlapping), combine="apart").series) == 3
+    with refused(Code.FILE_AMBIGUOUS, "rename one"):
+        read(zip_of(overlapping), combine="apart")
+
+
+def test_the_series_of_a_growing_folder_keep_their_names(tmp_path):
+    for name, content in {"n-2026-03.csv": MARCH, "n-2026-04.csv": APRIL}.items():
+        (tmp_path / name).write_bytes(content)
+        assert list(read(tmp_path, combine="apart").series) == ["p n Temp"]
 
 
 def test_a_serial_number_takes_the_place_of_a_date():

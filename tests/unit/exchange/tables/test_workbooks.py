@@ -155,5 +155,19 @@ def test_the_only_sheet_with_data_needs_no_option(tmp_path):
         read(tmp_path, xlsx(North=data, South=data[:2]), twin="p")
 
 
+def test_all_sheets_are_read_and_share_no_series_unasked(tmp_path):
+    north, south = [["time", "a"], [T1, 1]], [["time", "a"], [T1.replace("50", "55"), 2]]
+    content = xlsx(North=north, South=south, Info=[["Maker", "KSB"]])
+    with refused(Code.FILE_AMBIGUOUS) as raised:
+        read(tmp_path, content, twin="p")
+    assert raised.value.questions[0].answers[0].options == {"sheet": "*"}
+    with refused(Code.FILE_AMBIGUOUS, "North and South both have 'a'"):
+        read(tmp_path, content, twin="p", sheet="*")
+    for how, names in {"apart": ["p North a", "p South a"], "join": ["p a"]}.items():
+        reading = read(tmp_path, content, twin="p", sheet="*", combine=how)
+        assert ([*reading.series], reading.values) == (names, [1, 2])
+        assert [it for it in reading.notes if "left out" in it] == ["a.csv: sheets left out: Info"]
+
+
 def test_an_ods_file_may_have_its_type_only_in_the_manifest(tmp_path):
     assert "Plzeň" in read(tmp_path, ods(typed="META-INF/manifest.xml"), id=HEADER[0]).twins

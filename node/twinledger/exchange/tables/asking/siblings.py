@@ -4,7 +4,8 @@ The tables share their options. So an answer is offered only if all of them ask 
 """
 
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
 from typing import Final
 
 from twinledger.exchange.questions import (
@@ -24,7 +25,7 @@ _GROUPS_MAX: Final = 8
 
 
 def read_beside_others(
-    table: str, readers: Mapping[str, Reader], mapping: TableMapping
+    table: str, readers: Mapping[str, Reader], mapping: TableMapping, kind: str
 ) -> Iterator[Record]:
     """Yields the records of one of several tables that share their options."""
     try:
@@ -41,9 +42,18 @@ def read_beside_others(
             for each in questions
             if all(repr(it.options) in common for it in offered(each))
         ]
-        asked = ambiguity(shared or [_in_groups(questions[0], [*groups.values()])])
+        asked = ambiguity(shared or [_in_groups(questions[0], [*groups.values()], kind)])
         asked.first_rows = error.first_rows
         raise asked from None
+
+
+def only_answers(kind: str, groups: Iterable[list[str]]) -> list[FileAnswer]:
+    """Returns the answers that each choose a group of tables, or one sheet."""
+    if kind == "sheet":
+        answers = (FileAnswer(f"only {it} for now", {kind: it}) for each in groups for it in each)
+    else:
+        answers = (FileAnswer(f"only {listed(it)} for now", {kind: it}) for it in groups)
+    return [*islice(answers, _GROUPS_MAX)]
 
 
 def _asked(read: Reader, mapping: TableMapping) -> frozenset[str]:
@@ -58,10 +68,10 @@ def _answers(questions: list[FileQuestion]) -> frozenset[str]:
     return frozenset(repr(it.options) for each in questions for it in each.answers)
 
 
-def _in_groups(question: FileQuestion, groups: list[list[str]]) -> FileQuestion:
+def _in_groups(question: FileQuestion, groups: list[list[str]], kind: str) -> FileQuestion:
     return FileQuestion.of(
         Position(question.file),
         f"{question.problem}, and the answer may not fit {argument(groups[1][0])}",
-        "import them one after the other with --table NAME, with a twin for each sensor",
-        [FileAnswer(f"only {listed(it)} for now", {"table": it}) for it in groups[:_GROUPS_MAX]],
+        f"import them one after the other with --{kind} NAME, with a twin for each sensor",
+        only_answers(kind, groups),
     )

@@ -182,6 +182,11 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     likely = [each for each in readings if each.faults <= best.faults + len(words) // 10]
     likely = likely[:_ANSWERS_MAX]
     likely += [it for it in readings if it.words == western.words and it not in likely]
+    if len(likely) == 1 and not best.faults_in_one_language and len(words) >= _WORDS_OF_PROOF:
+        return best.page
+    if not any(re.search(rb"[\x80-\xff].?[\x80-\xff]", each) for each in words):
+        # A stray byte makes an East Asian character with nearly any letter after it.
+        likely.sort(key=lambda it: sum(map(len, it.words)) < sum(map(len, words)))
     example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
     raise _question(name, line, _UNCERTAIN, likely, example)
 

@@ -30,6 +30,7 @@ from twinledger.exchange.tables.workbooks.grid import Grid
 from twinledger.exchange.tables.workbooks.xlsx import XlsxCells, scanned_sheets
 from twinledger.ledger.errors import Code, LedgerError
 
+ALL_SHEETS: Final = "*"
 _ANSWERS_MAX: Final = 20
 _EXACT_MAX: Final = 2**53
 
@@ -74,12 +75,12 @@ class Workbook:
         self.sheets = _sheets_of(path, name, encoding)
         self.filled = [each for each, part in self.sheets.items() if part.cells]
 
-    def table(self, sheet: str) -> Table:
-        """Opens a sheet whose first row is its header."""
+    def table(self, sheet: str, mapping: TableMapping | None = None) -> Table:
+        """Opens a sheet. Without options, its first row is its header."""
         name = f"{self._name}, sheet {argument(sheet)}"
-        return _table(self, sheet, name, TableMapping(header_row=1))
+        return _table(self, sheet, name, mapping or TableMapping(header_row=1))
 
-    def chosen(self, wanted: str | None, candidates: list[str]) -> str:
+    def chosen(self, wanted: str | None, candidates: list[str], *, offers_all: bool = False) -> str:
         """Returns the sheet that its user names, or else the only candidate."""
         if wanted is not None:
             matches = [it for it in self.sheets if it == wanted or folded(it) == folded(wanted)]
@@ -93,11 +94,14 @@ class Workbook:
         if len(candidates) == 1:
             return candidates[0]
         likely = sorted(candidates, key=lambda it: -self.sheets[it].cells)[:_ANSWERS_MAX]
+        every = FileAnswer("all sheets with data", {"sheet": ALL_SHEETS}, is_safe=True)
+        advice = "--sheet '*' for all with data, or " * offers_all + "--sheet NAME"
         doubts = Doubts(self._name)
         doubts.add(
-            f"it has the sheets {listed(map(argument, self.filled))}: add --sheet NAME",
+            f"it has the sheets {listed(map(argument, self.filled))}: add {advice}",
             "sheet",
-            answers=[
+            answers=[every] * offers_all
+            + [
                 FileAnswer(f"only {quoted(it)}, with {self.sheets[it].rows:,} rows", {"sheet": it})
                 for it in likely
             ],
@@ -142,7 +146,7 @@ def sheet_rows(path: Path, name: str, sheet: str | None) -> Iterator[tuple[int, 
     yield from book.rows(book.chosen(sheet, book.filled))
 
 
-def open_sheet(path: Path, name: str, mapping: TableMapping) -> Table:
+def open_sheet(path: Path, name: str, mapping: TableMapping, *, offers_all: bool = False) -> Table:
     """Finds the sheet and its header, or raises as `sheet_rows` does."""
     book = Workbook(path, name, mapping.encoding)
     is_open = mapping.sheet is None and len(book.filled) > 1
@@ -150,7 +154,9 @@ def open_sheet(path: Path, name: str, mapping: TableMapping) -> Table:
     if not book.filled and format_of(path, name) is Format.HTML:
         detail = f"{name} is not CSV but an HTML page without a table; download the data again"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
-    return _table(book, book.chosen(mapping.sheet, candidates or book.filled), name, mapping)
+    offers_all &= bool(candidates)
+    sheet = book.chosen(mapping.sheet, candidates or book.filled, offers_all=offers_all)
+    return _table(book, sheet, name, mapping)
 
 
 def has_sheet_of_data(path: Path, name: str, mapping: TableMapping) -> bool:
@@ -179,10 +185,13 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
-    remarks = ["encoding CP1252"] * part.is_encoding_assumed + [f"sheet {argument(sheet)}"]
+    is_alone = mapping.sheet != ALL_SHEETS
+    remarks = ["encoding CP1252"] * part.is_encoding_assumed + [
+        f"sheet {argument(sheet)}"
+    ] * is_alone
     table = headed_table(heading, name, blocks, remarks)
     table.is_encoding_assumed = part.is_encoding_assumed
-    if others := [each for each in book.filled if each != sheet]:
+    if is_alone and (others := [each for each in book.filled if each != sheet]):
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):
         table.notes.append("a cell that is merged over several rows counts for each of them")
