@@ -75,6 +75,7 @@ _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
 _REFUSALS: Final[dict[str, str]] = {
+    times.EMPTY_TIME: "is not a time like 2027-03-01 08:00:00",
     times.NO_TIME: "is not a time like 2027-03-01 08:00:00; --time-format takes another pattern",
     values.NO_NUMBER: "is not a number, but other values are; --gap TEXT leaves it out",
     values.NOT_FINITE: "is not finite; --gap TEXT leaves it out",

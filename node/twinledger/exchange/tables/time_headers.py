@@ -9,7 +9,7 @@ from twinledger.ledger.patterns import lazy_pattern
 
 TIME_HEADER: Final = lazy_pattern(
     r"(local |utc )?(t|ts|time|date|date ?[/-]? ?time|(t|time) ?stamp|epoch|zeit|datum|uhrzeit"
-    r"|zeitstempel|datum ?/? ?(uhr)?zeit)( ?[(\[].*| utc.*| gmt.*| [mun]?s| local)?"
+    r"|zeitstempel|datum ?/? ?(uhr)?zeit)( ?[(\[].*|[ /-](utc|gmt).*| [mun]?s| local)?"
 )
 """Matches a folded header that can mean nothing but the row's time. See also `names_time`."""
 

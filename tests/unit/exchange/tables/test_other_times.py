@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.exchange.tables import read
 from twinledger.exchange.questions import FileAmbiguous
+from twinledger.exchange.tables.table import Block, Table
+from twinledger.exchange.tables.times.totals import without_total
 
 PAIR = "2026-03-{0},10:{1:02}"
 WHOLE = "2026-03-{0} 10:{1:02}"
@@ -102,3 +104,67 @@ def test_an_autumn_hour_that_is_written_once_can_be_kept(table):
     lines = "time,a", *(f"2025-10-26 0{n}:30,{n}" for n in (1, 2, 3))
     assert table(*lines, zone="Europe/Berlin").refused_lines == [3]
     assert table(*lines, zone="Europe/Berlin", time="time=once").times[1][11:16] == "00:30"
+
+
+def answered(table, *lines, **options):
+    with pytest.raises(FileAmbiguous) as caught:
+        table(*lines, **options)
+    answers = [it.options for it in caught.value.questions[0].answers]
+    return (table(*lines, **{**options, **it}) for it in answers)
+
+
+@pytest.mark.parametrize(("part", "last"), [("minute", "01:39:00"), ("second", "00:01:39")])
+def test_minutes_and_seconds_count_through_the_day(table, part, last):
+    rows = [f"2024,1,10,{n},1.5" for n in range(100)]
+    assert table(f"y,m,d,{part},a", *rows).times[-1] == f"2024-01-10T{last}Z"
+    assert next(answered(table, f"p,q,r,{part},a", *rows)).times[-1] == f"2024-01-10T{last}Z"
+
+
+def test_a_count_that_contradicts_the_spelled_time_is_asked_about(table):
+    def lines(hour):
+        rows = (f"{1504432800 + 3600 * n},2017-09-03T{hour + n}:00Z,1.5" for n in range(3))
+        return "UNIX time,ISO time,a", *rows
+
+    assert [it.series["p a"][0][0][11:13] for it in answered(table, *lines(13))] == ["10", "13"]
+    assert table(*lines(10)).series["p a"]
+
+
+def test_a_time_stamp_does_not_overrule_a_time_in_gmt(table):
+    rows = [f"{WHOLE.format(14, n)},1.5,{WHOLE.format(14, n + 4)}" for n in range(3)]
+    assert next(answered(table, "Date/Time/GMT,a,TimeStamp", *rows)).times[0][11:16] == "10:00"
+
+
+@pytest.mark.parametrize("options", [{}, {"column": "b"}])
+@pytest.mark.parametrize("cell", [lambda n: f"10:{n:02}:00", lambda n: 1773482400 + 60 * n])
+def test_a_rising_clock_or_count_may_time_the_values_after_it(table, cell, options):
+    def lines(name, lag):
+        rows = (f"{PAIR.format(14, n)},1.5,{cell(n + lag)},2.5" for n in range(5))
+        return f"Date,Time,a,{name},b", *rows
+
+    found = [it.series.get("p b") for it in answered(table, *lines("Level time", 7), **options)]
+    assert [it[0][0][11:16] for it in found if it] == ["10:07", "10:00"]
+    for each in (("Level time", 0), ("run time", 7), ("time of max", 7)):
+        assert table(*lines(*each), **options).series["p b"][0][0][11:16] == "10:00"
+
+
+def test_a_start_with_its_end_is_preferred_to_a_trailing_time(table):
+    rows = [f"1,{WHOLE},{WHOLE}:30,1.5,2026-04-01 00:54".format(14, n) for n in range(3)]
+    assert table("n,StartTime,EndTime,a,RunTime", *rows).series["p a"][0][0][5:16] == "03-14T10:00"
+
+
+def test_an_empty_time_is_no_matter_of_its_format(table):
+    reading = table("time,a", "2026-03-14 10:00,1", ",2", "2026-03-14 10:02,3")
+    assert [it.cause for it in reading.refusals] == ["rows without a time"]
+
+
+def test_hours_count_from_the_date_in_a_title(table):
+    lines = "2017-11-04 Output", "Hour,a,b", *(f"{n},1.5,2" for n in range(1, 25))
+    assert next(answered(table, *lines)).series["p a"][-1][0] == "2017-11-05T00:00:00Z"
+
+
+@pytest.mark.parametrize("cut", [2, 3])
+def test_a_total_is_found_wherever_the_blocks_end(cut):
+    rows = [*enumerate([f"2026-03-1{a}", f"2026-03-1{b}", "1"] for a, b in ("45", "56", "46"))]
+    blocks = Block.of(rows[:cut], 3), Block.of(rows[cut:], 3)
+    rest = without_total(Table("t", ["From", "To", "a"], lambda: iter(blocks)), blocks[0])
+    assert [line for it in rest.blocks() for line in it.lines] == [0, 1]

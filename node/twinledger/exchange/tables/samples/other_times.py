@@ -3,22 +3,32 @@
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from itertools import groupby
+from itertools import groupby, pairwise
 from operator import sub
+from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block
-from twinledger.exchange.tables.time_headers import names_time, part_named, words
+from twinledger.exchange.tables.time_headers import ELAPSED_WORDS, names_time, part_named, words
 from twinledger.exchange.tables.times.reader import TimeReader
 from twinledger.exchange.tables.times.time_columns import can_stack, is_clock
-from twinledger.exchange.tables.times.time_numbers import date_format
-from twinledger.inputs.dates import looks_like_time
+from twinledger.exchange.tables.times.time_numbers import PLAIN_NUMBER, date_format, number_in
+from twinledger.exchange.tables.times.time_parts import clock_of
+from twinledger.exchange.tables.times.zones import Zone
+from twinledger.inputs.dates import clock_in, looks_like_time
 from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.ledger.patterns import lazy_pattern
+
+_OF_EVENT: Final = lazy_pattern(
+    r"\b(run\w*|up|down|on|off|idle|operating|total|remaining|cycle|lap|step|test|since|last|next"
+    r"|max\w*|min\w*|peak|gust|hi|high|lo|low|sun\w*|moon\w*|of(?! day))\b"
+)
+"""Matches the header of a time that is itself a value."""
 
 
 def check_other_times(
@@ -37,6 +47,12 @@ def check_other_times(
     alike: set[int] = set()
     if not mapping.time:
         alike = _like_times(table, columns, times, rest - columns.typed())
+        rising = [it for it in sorted(rest - columns.typed() - alike) if _rises(table, columns, it)]
+        alike.update(it for it in rising if max(times) + 1 < it < max(values, default=0))
+        for index in sorted({*rising} - alike - spare):
+            if _contradicts(table, columns, mapping, times, index):
+                _ask_which_is_right(table, times, index, doubts)
+                return
     others = {*unused, *spare, *alike} - {*(values if is_chosen else ())}
     clocks = columns.mostly(is_clock, rest & {*others, *(it + 1 for it in others)})
     others.update(clocks)
@@ -66,7 +82,8 @@ def check_other_times(
     options = {"ignore": names(others - kept), "time": names(times if kept else ())}
     label = f"all values are of the time in {table.label(times[0])}"
     shared = FileAnswer(label, {name: it for name, it in options.items() if it})
-    if can_stack(table, columns, tables):
+    forms = {date_format("date", columns.cells(it)) for it in starts}
+    if len(forms) == 1 and can_stack(table, columns, tables):
         own = {"time": [f"{it}=own" for it in names(starts)]}
         own |= {"ignore": names(more)} if (more := others.difference(*tables)) else {}
         apart = [FileAnswer("each value is of the last time before it", own)]
@@ -106,6 +123,67 @@ def _like_times(table: Table, columns: Columns, times: list[int], among: set[int
     return alike
 
 
+def _rises(table: Table, columns: Columns, index: int) -> bool:
+    """Returns whether times of day or counts advance under a header that may name a row's time."""
+    header = words(table.header[index])
+    if not names_time(header) or _OF_EVENT.search(header) or ELAPSED_WORDS.search(header):
+        return False
+    cells = columns.cells(index)
+    if (date_format(header, cells) or "").endswith("s"):
+        numbers = [float(number_in(it)) for it in cells if PLAIN_NUMBER.fullmatch(it)]
+    else:
+        numbers = [it.clock_us for it in map(clock_of, filter(is_clock, cells)) if it]
+    ups = sum(a < b for a, b in pairwise(numbers))
+    return ups > 0 and 4 * ups >= 3 * (len(cells) - 1)
+
+
+def _reader(table: Table, columns: Columns, mapping: TableMapping, times: list[int]) -> TimeReader:
+    form = None if times[1:] else date_format("date", columns.cells(times[0]))
+    options = replace(mapping, time=(), time_format=form or mapping.time_format)
+    first = first_block(table)
+    return TimeReader(table, first, times, options, Doubts(""), lambda it: [0] * len(it.lines))
+
+
+def _contradicts(
+    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
+) -> bool:
+    """Returns whether a count since 1970 lies hours from a time that has its own offset."""
+    if columns.mostly(is_clock, [index]):
+        return False
+    readers = [_reader(table, columns, mapping, it) for it in (times, [index])]
+    first = first_block(table)
+    pairs = zip(*(it.read(first).times_us for it in readers), strict=True)
+    far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
+    return 2 * sum(far) > len(far) and not readers[0].has_local_times
+
+
+def _ask_which_is_right(table: Table, times: list[int], index: int, doubts: Doubts) -> None:
+    doubts.add(
+        f"the times in {table.label(index)} contradict those in {table.labels(times)}: add --time"
+        " COL for the right ones",
+        "time",
+        answers=[
+            FileAnswer(f"it is in {table.labels(it)}", {"time": [*map(table.reference, it)]})
+            for it in ([index], times)
+        ],
+    )
+
+
+def _repeats_clock(
+    table: Table, reader: TimeReader, mapping: TableMapping, time: int, other: int
+) -> bool:
+    """Returns whether a column has each row's time of day: as written, in UTC or in the zone."""
+    zone = Zone(mapping.zone or "UTC")
+    for block in table.blocks():
+        texts = (map(written, block.columns[it]) for it in (time, other))
+        for time_us, own, text in zip(reader.read(block).times_us, *texts, strict=True):
+            if (clock := clock_of(text)) and clock != (clock_of(own) or clock_of(clock_in(own))):
+                gaps_us = (time_us + it - clock.clock_us for it in (0, *zone.offsets(time_us)))
+                if all(SECOND_US <= it % DAY_US <= DAY_US - SECOND_US for it in gaps_us):
+                    return False
+    return True
+
+
 def _agree(
     table: Table, columns: Columns, mapping: TableMapping, times: list[int], other: list[int]
 ) -> bool:
@@ -115,27 +193,25 @@ def _agree(
         rows = zip(*(map(written, block.columns[it]) for it in indexes), strict=True)
         return [f" {' '.join(it).replace('T', ' ')} " for it in rows]
 
-    def reader(indexes: list[int]) -> TimeReader:
-        form = None if indexes[1:] else date_format("date", columns.cells(indexes[0]))
-        options = replace(mapping, time=(), time_format=form or mapping.time_format)
-        first = first_block(table)
-        return TimeReader(
-            table, first, indexes, options, Doubts(""), lambda it: [0] * len(it.lines)
-        )
-
     if all(all(map(str.__contains__, texts(it, times), texts(it, other))) for it in table.blocks()):
         return True
-    # Spreadsheet days are rounded.
-    is_rounded = date_format("date", columns.cells(other[0])) == "excel"
+    # Spreadsheet days are rounded, and so is a spelled time beside a count.
+    own_form, form = (date_format("date", columns.cells(it[0])) for it in (times, other))
+    is_rounded = form == "excel" or bool(form and not own_form)
     gaps_us: set[int] = set()
     allowed_us = range(-SECOND_US, SECOND_US + 1) if is_rounded else range(1)
     own, others = ({*words(table.header[it[0]]).split()} for it in (times, other))
     if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
         allowed_us = range(-14 * HOUR_US, 14 * HOUR_US + 1, HOUR_US // 4)
     try:
-        readers = reader(times), reader(other)
+        readers = [_reader(table, columns, mapping, it) for it in (times, other)]
+        if columns.mostly(is_clock, other) == other:
+            return _repeats_clock(table, readers[0], mapping, times[-1], other[0])
         for block in table.blocks():
             gaps_us.update(map(sub, *(it.read(block).times_us for it in readers)))
+            if readers[0].is_utc_assumed and not readers[1].has_local_times and form:
+                # Without the zone, only the minutes can be compared.
+                gaps_us = {(it + SECOND_US) % (HOUR_US // 4) - SECOND_US for it in gaps_us}
             if not all(it in allowed_us for it in gaps_us):
                 return False
     except LedgerError:

@@ -41,7 +41,14 @@ from twinledger.exchange.tables.table import (
     unused_cells,
 )
 from twinledger.exchange.tables.times.intervals import LongTable
-from twinledger.exchange.tables.times.reader import NO_CLOCK, NO_DAY, NO_TIME, TimeReader, Times
+from twinledger.exchange.tables.times.reader import (
+    EMPTY_TIME,
+    NO_CLOCK,
+    NO_DAY,
+    NO_TIME,
+    TimeReader,
+    Times,
+)
 from twinledger.exchange.tables.values import GAP, Fault, ValueReader
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.canonical import Timestamp
@@ -141,9 +148,8 @@ class SampleReader:
     def _check_times(self, block: Block, times: Times) -> bool:
         """Returns whether a row has a time. Many rows without one need an option, not refusals."""
         causes = [cause for cause, _ in times.faults.values()]
-        if len(block.lines) > 1 and sum(map(causes.count, (NO_TIME, NO_DAY, NO_CLOCK))) == len(
-            block.lines
-        ):
+        untimed = sum(map(causes.count, (EMPTY_TIME, NO_TIME, NO_DAY, NO_CLOCK)))
+        if len(block.lines) > 1 and untimed == len(block.lines):
             self._doubts.add(
                 f"{quoted(times.faults[0][1])} is not a time in a known form: add --time COL, or"
                 " --time-format with a pattern such as '%d.%m.%Y %H:%M'",

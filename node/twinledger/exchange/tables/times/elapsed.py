@@ -11,7 +11,7 @@ from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block, quoted
-from twinledger.exchange.tables.time_headers import DATE_WORDS, ELAPSED_WORDS, words
+from twinledger.exchange.tables.time_headers import DATE_WORDS, ELAPSED_WORDS, part_named, words
 from twinledger.exchange.tables.times.time_columns import is_clock, take_times
 from twinledger.exchange.tables.times.time_numbers import nearly_all, time_unit_in
 from twinledger.exchange.tables.times.time_parts import (
@@ -67,6 +67,7 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
         formats = [None] if unit else ["s", "ms", "min", "h"]
     else:
         return
+    needs_clock = ":" not in cells[0] and part_named(header) != "hour"
     advice = "" if formats == [None] else f", and --time-format {' or '.join(map(quoted, formats))}"
     doubts.add(
         f"the time {quoted(cells[0])} {problem}: add --start with {what}{advice}",
@@ -78,7 +79,7 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
                 label=each.label + (f" (read as {it})" if it else ""),
                 options={**each.options, "time_format": it},
             )
-            for each in start_answers(table.titles, what, needs_clock=":" not in cells[0])
+            for each in start_answers(table.titles, what, needs_clock=needs_clock)
             for it in formats
         ],
     )

@@ -49,6 +49,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 NO_TIME: Final = advising(
     "times that cannot be read; --time-format takes their pattern", "time_format"
 )
+EMPTY_TIME: Final = "rows without a time"
 NO_DAY: Final = "rows whose date is not certain; write it into each of them"
 NO_CLOCK: Final = "rows with something else in place of the time of day"
 SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
@@ -219,6 +220,8 @@ class TimeReader:
 
     def _fault(self, block: Block, index: int, cause: str, text: str) -> tuple[str, str]:
         """Returns the cause and the cell of a row without a time, which no pattern may cure."""
+        if not any(written(block.columns[it][index]) for it in self._columns):
+            return EMPTY_TIME, ""
         if clock_of(text.strip()):
             return NO_DAY, text
         for column in self._parts.clock_columns[:1] if cause is NO_TIME else ():

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import pairwise, product
+from itertools import islice, pairwise, product
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -29,6 +29,7 @@ from twinledger.exchange.tables.times.stated_zones import (
 from twinledger.exchange.tables.times.time_numbers import (
     PLAIN_NUMBER,
     YEAR,
+    clock_meanings,
     date_format,
     nearly_all,
     number_in,
@@ -76,6 +77,7 @@ _HOUR_WORDS: Final = lazy_pattern(rf"^({HOUR_NAMES})[sn]?( ending)?$")
 _OFFSET_WORDS: Final = lazy_pattern(r"utc|gmt|tz|time|zeit")
 _LOCAL_WORDS: Final = lazy_pattern(r"\b(lo[ck]al|ortszeit)")
 _CLOCK_NOTE: Final = lazy_pattern(r"2[34]|utc|gmt|lo[ck]al|end|begin|\b(h+|\w{1,3}t)\b")
+_OF_DAY: Final = lazy_pattern(r"^minute|^sec(ond)?s?( of (the )?day)?$")
 _RATE: Final = lazy_pattern(r"\b(bpm|beats)\b")
 _DRIFT_MAX_US: Final = 600 * SECOND_US
 """Two clocks that differ by more may be of different zones or events."""
@@ -397,7 +399,11 @@ class TimeFinder:
             left = left[:1]
             reasons.append(f"the first of the columns that {'' if is_same else 'nearly '}agree")
         if len(left) > 1:
-            return rivals
+            starts = [it for it in left if self._says(START_WORDS, it)]
+            are_last = left[1:] == self._free[1 - len(left) :] and left[1] - 1 not in ends
+            if not (are_last and starts == left[:1] and ends == [left[0] + 1]):
+                return rivals
+            left, rivals = starts, [it for it in rivals if it not in left[1:]]
         self.spare.update(rivals)
         self.reason = ", ".join(reasons)
         return left
@@ -492,6 +498,9 @@ class TimeFinder:
                 times = times if numbers == sorted(numbers) else []  # else they are values
         if not times and not self._unnamed_parts():
             elapsed = [it for it in self._free[:1] if self._says(ELAPSED_WORDS, it)]
+            filled = [*islice(filter(self._columns.cells, self._free), 1)]
+            if filled and filled == self._part("hour") and self._counts_up(filled[0]):
+                return [filled]
             months = [it for it in self._free[:1] if self._parts[it] in ("month", "day", "period")]
             months = self._columns.mostly(lambda it: not it.isdigit(), months)
             times = self._columns.mostly(
@@ -502,6 +511,9 @@ class TimeFinder:
         if len(dates) == 1 and (len(times) > 1 or self.is_day(dates)):
             return self._with_clocks(dates)
         return [[it] for it in times]
+
+    def _counts_up(self, index: int) -> bool:
+        return self._rises([], index) and not self._repeats([index])
 
     def _with_clocks(self, date: list[int]) -> list[list[int]]:
         """The time of day must not be taken for a series, or all samples would be at midnight."""
@@ -557,7 +569,7 @@ class TimeFinder:
         ]
         hours = [it for it in hours if repeats or it == date[-1] + 1]
         periods = [it for it in others if self._parts[it] == "period" or it in self._timely]
-        periods += [it for it in others if words(self._table.header[it]).startswith("minute")]
+        periods += [it for it in others if self._says(_OF_DAY, it)]
         periods = [
             it for it in periods if repeats and (self._rises(date, it) or self._is_period(it))
         ]
@@ -621,7 +633,7 @@ class TimeFinder:
         if self._columns.cells(last) and not self._is_exact(last) and (times[1:] or self._dates):
             zones = {it for it in self._free if self._parts[it] == "zone"} - self._columns.typed()
             more += self._columns.mostly(self._is_zone, sorted(zones))[:1]
-        return more
+        return [it for it in more if it not in times]
 
     def _is_zone(self, cell: str) -> bool:
         """A region may be only that of the site, so --zone overrules it."""
@@ -654,7 +666,9 @@ class TimeFinder:
             if index in self.clocks:
                 parts[index] = ""
                 break
-            parts[index] = part if part != "hour" or self._fits(index, part) else "hhmm"
-            if parts[index] == "hhmm":
+            if part == "hour" and (self._says(_OF_DAY, index) or not self._fits(index, part)):
+                if numbers := [*filter(PLAIN_NUMBER.fullmatch, self._columns.cells(index))]:
+                    parts[index] = clock_meanings(self._table.header[index], numbers)[0]
                 break
+            parts[index] = part
         return parts if len(parts) > 1 and not self._repeats(list(parts)) else {}

@@ -190,9 +190,12 @@ def _whole_meanings(values: set[Decimal], digits: int, *, is_hour: bool) -> list
         return ["hour"] if is_clear else ["hour", "hhmm"]
     if digits <= len("hhmm") and nearly_all(re.compile(r"00([01].|2[0-4])[0-5].").match, padded):
         return ["hhmm"] if digits > len("hh") else ["hhmm", "30min", "15min"]
-    if digits > len("hhmm") and nearly_all(re.compile(r"([01].|2[0-4])([0-5].){2}$").match, padded):
+    has_seconds = nearly_all(re.compile(r"([01].|2[0-4])([0-5].){2}$").match, padded)
+    if digits > len("hhmm") and has_seconds:
         return ["hhmmss"]
-    return ["minute", "second", "hhmm"] if most <= DAY_MINUTES else ["second", "hhmmss", "hhmm"]
+    if most <= DAY_MINUTES:
+        return ["minute", "second"]
+    return ["second", "hhmmss" if has_seconds else "millisecond"]
 
 
 def seconds_of(cell: str, meaning: str) -> Decimal:

@@ -105,6 +105,10 @@ def parts_named(table: Table, indexes: Sequence[int]) -> dict[int, str]:
         part = part_named(table.header[index])
         parts[index] = part if part != "mm" else "minute" if has_hour else "month"
         has_hour |= part == "hour"
+    letters = "".join(it if len(it := words(table.header[i])) == 1 else " " for i in indexes)
+    if run := re.search("ymd(h(ms?)?)?", letters):
+        names = "year", "month", "day", "hour", "minute", "second"
+        parts.update(zip(indexes[run.start() : run.end()], names, strict=False))
     return parts
 
 

@@ -1,8 +1,9 @@
 """Leaves out a last row whose interval spans those of all other rows."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import chain, pairwise
+from functools import cache
+from typing import Any
 
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.table import Block, Table
@@ -22,8 +23,7 @@ def without_total(table: Table, first: Block) -> Table:
     span = slice(starts[0], ends[0] + 1)
     top = first.row(0)[1][span]
 
-    def is_total(block: Block) -> bool:
-        above, row = block.row(-2)[1], block.row(-1)[1]
+    def is_total(above: Sequence[Any], row: Sequence[Any]) -> bool:
         bottom = above[span]
         changed = (i for i, it in enumerate(row) if i not in dated and it not in ("", above[i]))
         return (
@@ -37,14 +37,20 @@ def without_total(table: Table, first: Block) -> Table:
             )
         )
 
+    @cache
+    def last_line() -> int:
+        return max(it.lines[-1] for it in table.blocks() if it.lines)
+
     def blocks() -> Iterator[Block]:
-        for block, following in pairwise(chain(table.blocks(), [None])):
-            if block and not following and block.lines[1:] and is_total(block):
+        tail: list[Sequence[Any]] = []
+        for block in table.blocks():
+            tail = [*tail, *(block.row(it)[1] for it in range(len(block.lines))[-2:])][-2:]
+            if block.lines and tail[1:] and is_total(*tail) and block.lines[-1] == last_line():
                 remarks = [*block.remarks, (block.row(-1), "totals over the whole period")]
                 yield block.only([True] * (len(block.lines) - 1) + [False])._replace(
                     remarks=remarks
                 )
-            elif block:
+            else:
                 yield block
 
     return replace(table, blocks=blocks)
