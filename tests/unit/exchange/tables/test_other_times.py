@@ -63,6 +63,7 @@ def test_no_table_gets_the_times_of_its_neighbour(
         ("Startdatum,Startuhrzeit,Enddatum,Enduhrzeit", f"{PAIR},{PAIR}:59"),
         ("Date (LST),Time (LST),Date (UTC),Time (UTC)", "2026-03-13,23:{1:02}," + PAIR),
         ("timestamp,a,timestamp_local", WHOLE + "Z,1.5,2026-03-14 05:{1:02}Z"),
+        ("datetime_utc,date,time", WHOLE + ",te:2026.03.14,10:{1:02}:28"),
         ("Date / time local,a,Date local (y/M/d),Time local (hh:mm)", f"{WHOLE},1.5,{PAIR}"),
     ],
 )

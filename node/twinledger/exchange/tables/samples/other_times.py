@@ -48,7 +48,8 @@ def check_other_times(
     if not mapping.time:
         alike = _like_times(table, columns, times, rest - columns.typed())
         rising = [it for it in sorted(rest - columns.typed() - alike) if _rises(table, columns, it)]
-        alike.update(it for it in rising if max(times) + 1 < it < max(values, default=0))
+        numbers = columns.mostly(numeral_of, (it for it in rest if rising and it > max(times)))
+        alike.update(it for it in rising if min(numbers, default=it) < it < max(values, default=0))
         for index in sorted({*rising} - alike - spare):
             if _contradicts(table, columns, mapping, times, index):
                 _ask_which_is_right(table, times, index, doubts)
