@@ -60,6 +60,8 @@ TAGS_MAX: Final = 1_000_000
 _ANSWERS_MAX: Final = 5
 _MODELS_MAX: Final = 10_000
 _OF_NAMES: Final = re.compile(r"(?i)relation|predicate|beziehung|^(type|kind|link)$")
+_PLAIN_TAG: Final = re.compile(r"[\w-]{0,100}\d")
+"""Most names are like P-101, and cannot be a total or a footer."""
 _LIST_MARK: Final = re.compile(r"[;,|\n]")
 _NO_NAMES: Final = (GAPS - {"nat", "nan"}) | {"-", "--", "\u2013", "\u2014"}
 _SUM: Final = (
@@ -87,6 +89,8 @@ class _Names:
 
     def one(self, cell: object) -> str:
         """Returns the name in a cell; an empty text if it has none."""
+        if type(cell) is str and _PLAIN_TAG.fullmatch(cell) and cell.lower() not in self._gaps:
+            return cell
         text = written(cell)
         is_gap = text.lower() in self._gaps or text in ("NaN", "nan") or SHEET_ERROR.fullmatch(text)
         return "" if is_gap else name_in(text)
@@ -155,6 +159,8 @@ class RegisterReader:
     def _fault_of(self, block: Block, index: int) -> str | None:
         """Returns why a row is no twin, if it is none."""
         name = written(block.columns[self._id][index])
+        if _PLAIN_TAG.fullmatch(name) and name != self._table.header[self._id]:
+            return None if self._names.one(name) else NO_ID
         if not self._names.one(name):
             return NO_ID
         if name != name_in(name):
