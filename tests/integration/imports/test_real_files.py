@@ -13,7 +13,7 @@ from tests.support.cli.commands import answer
 
 REAL = Path(__file__).resolve().parents[4] / "shared" / "data" / "real"
 NAMESPACES = ("dtmi:com", "dtmi:org", "dtmi:example")
-AMERICAN = ("--time-format", "mdy", "--zone", "-07:00")
+AMERICAN = ("--zone", "-07:00")
 
 pytestmark = pytest.mark.skipif(not REAL.is_dir(), reason="the public files are not at hand")
 
@@ -78,8 +78,8 @@ def test_a_solar_plants_export_has_the_values_that_pandas_reads(command, ledger,
 @pytest.mark.full
 def test_a_long_table_without_a_header_becomes_many_twins(command, ledger):
     path = REAL / "twinmaker" / "telemetry.csv"
-    columns = "--twin-column", "3", "--series-column", "4", "--value-column", "5"
-    load(command, path, after=(*columns, "--time-format", "ms"))
+    columns = "--twin-column", "3", "--series-column", "4"
+    load(command, path, "--value-column", "5", after=(*columns, "--time-format", "ms"))
     expected = defaultdict(set)
     with path.open(newline="") as stream:
         for time, _, twin, series, value, kind in csv.reader(stream):

@@ -211,7 +211,7 @@ def test_a_mirror_without_the_extra_does_not_offer_xlsx_and_names_the_extra(
     with MirrorRun(first, tmp_path / "mirror", "--sign") as mirror:
         mirror.wait_for(1)
         visit(tab, f"{mirror.url}/import")
-        expect(tab.locator("main")).to_contain_text("A table (CSV), DTDL")
+        expect(tab.locator("main")).to_contain_text("A table (CSV or other text, xls, ods;")
         expect(tab.locator("main")).to_contain_text("can add other formats (xlsx, Parquet, AAS)")
         tab.get_by_label("File", exact=True).set_input_files(tmp_path / "pumps.xlsx")
         tab.get_by_role("button", name="Show the plan").click()
