@@ -157,6 +157,12 @@ class SensorSearch:
         among = [
             it for it in self._headers if it in candidates or (numbers[1:] and it not in declared)
         ]
+        # Every row has its sensor's number, while readings have gaps.
+        among = [
+            it
+            for it in among
+            if it in candidates or 20 * first.columns[it].count("") <= len(first.lines)
+        ]
         telling = (
             telling_columns(first, times + keys, filter(self._may_be_label, among)) if among else []
         )
