@@ -14,11 +14,15 @@ from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.ledger.errors import Code, LedgerError
 
 _YEAR_US: Final = 31_556_952 * 10**6
-_DATE: Final = (
-    r"(?<!\d)(?:YEAR(?:([-_./]?)[01]\d(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)(?!\d)"
-    r"|(?<![a-z])(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?"
+_MONTH: Final = (
+    r"(?<![a-z])(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?"
     r"|sep(tember)?|oct(ober)?|nov(ember)?|dec(ember)?)(?![a-z])"
 )
+_DATE: Final = (
+    r"(?i)(?<!\d)(?:YEAR(?:([-_./]?)(?:0[1-9]|1[0-2])(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)"
+    rf"(?!\d)|{_MONTH}"
+)
+_ANY_YEAR: Final = r"(?:19|20)\d\d"
 
 
 class Combination:
@@ -60,17 +64,22 @@ class Combination:
             self._check_one_sensor(series, by_table, is_apart=is_apart)
 
     def _prefix(self, table: str) -> Generator[Record, None, str]:
-        """Returns what --combine apart calls a table, whichever other tables there are."""
+        """Returns a table's name for --combine apart. No other table and no time changes it."""
         if self._kind == "sheet":
             return table
-        ends, has_serial = list[int](), True
+        has_serial = True
         for record in self._read(table):
-            if isinstance(record, SampleRun) and record.times_us:
-                ends += record.times_us
-                ends = [min(ends), max(ends)]
-                has_serial &= "" in dict(record.sensor)
-                yield Gaps(0)  # the caller may have been cancelled
-        name = _undated(ends[0], ends[1], table).strip(" -_./") if ends else ""
+            if isinstance(record, SampleRun):
+                has_serial = "" in dict(record.sensor)
+                break
+            yield Gaps(0)  # the caller may have been cancelled
+        # Alone, a year may be the number of a room.
+        keeps_year = not (has_serial or re.search(_MONTH, table.lower()))
+        name = re.sub(
+            _DATE.replace("YEAR", _ANY_YEAR),
+            lambda it: it[0] if keeps_year and re.fullmatch(_ANY_YEAR, it[0]) else "",
+            _stem(table),
+        ).strip(" -_./")
         return name if name or has_serial else _stem(table)
 
     def _check_one_sensor(
@@ -138,4 +147,4 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     margin_us = _YEAR_US // 100
     own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
     others = {str(each) for each in years if each not in own}
-    return re.sub(f"(?i){pattern}", lambda it: it[0] if it[0] in others else "", _stem(member))
+    return re.sub(pattern, lambda it: it[0] if it[0] in others else "", _stem(member))

@@ -173,3 +173,10 @@ def test_a_serial_number_takes_the_place_of_a_date():
         lambda it: read_source(io.BytesIO(content), it), TableMapping(twin="p", combine="apart")
     )
     assert list(Reading.of(records).series) == ["p 111/Temp", "p 222/Temp"]
+
+
+@pytest.mark.parametrize("name", ["room-2028", "room-2028-03-01", "room-20280301"])
+def test_a_file_keeps_its_series_when_it_grows_into_the_year_in_its_name(name):
+    grown = MARCH + MARCH.splitlines()[1].replace(b"2026", b"2028") + b"\n"
+    early, late = (read(zip_of({f"{name}.csv": it}), combine="apart") for it in (MARCH, grown))
+    assert [*early.series] == [*late.series]
