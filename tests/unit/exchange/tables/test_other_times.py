@@ -5,7 +5,7 @@ import pytest
 from tests.support.exchange.tables import read
 from twinledger.exchange.questions import FileAmbiguous
 from twinledger.exchange.tables.table import Block, Table
-from twinledger.exchange.tables.times.totals import without_total
+from twinledger.exchange.tables.times.totals import without_totals
 
 PAIR = "2026-03-{0},10:{1:02}"
 WHOLE = "2026-03-{0} 10:{1:02}"
@@ -167,5 +167,5 @@ def test_hours_count_from_the_date_in_a_title(table):
 def test_a_total_is_found_wherever_the_blocks_end(cut):
     rows = [*enumerate([f"2026-03-1{a}", f"2026-03-1{b}", "1"] for a, b in ("45", "56", "46"))]
     blocks = Block.of(rows[:cut], 3), Block.of(rows[cut:], 3)
-    rest = without_total(Table("t", ["From", "To", "a"], lambda: iter(blocks)), blocks[0])
+    rest, _ = without_totals(Table("t", ["From", "To", "a"], lambda: iter(blocks)), blocks[0])
     assert [line for it in rest.blocks() for line in it.lines] == [0, 1]

@@ -7,7 +7,7 @@ from twinledger.exchange.tables.table import Block, Table, first_block
 from twinledger.exchange.tables.times.day_sections import with_dates
 from twinledger.exchange.tables.times.elapsed import started
 from twinledger.exchange.tables.times.intervals import unfolded
-from twinledger.exchange.tables.times.totals import without_total
+from twinledger.exchange.tables.times.totals import without_totals
 
 
 def reshaped(
@@ -23,5 +23,5 @@ def reshaped(
     if result is table:
         result, mapping = with_dates(table, first, mapping)
     if result is table:
-        result = without_total(table, first)
-    return result, first if result is table else first_block(result), mapping
+        return *without_totals(table, first), mapping
+    return result, first_block(result), mapping
