@@ -267,3 +267,10 @@ def test_sensors_stay_apart_in_tables_side_by_side(table):
 def test_a_single_date_holds_to_the_end_of_a_short_table(table):
     result = table("Date,Time,a", "2025-03-14,08:00,1", ",08:10,2", ",07:55,3")
     assert clocks(result) == ["14T08:00", "14T08:10", "14T07:55"]
+
+
+def test_a_reading_that_is_flagged_as_a_fault_is_not_taken_unasked(table):
+    flags = ["{ok}", "{alarm}", "{fault}"]
+    lines = ["time,Status,v", *(f"2026-03-14 0{n}:00,{it},{n}" for n, it in enumerate(flags))]
+    assert table(*lines[:-1], column="v").values == [0, 1]
+    assert table(*lines, **answers(table, *lines)[0]).values == [0, 1]

@@ -23,6 +23,9 @@ _VERDICT: Final = re.compile(
 _GOOD: Final = re.compile(r"(?i)good|valid|gut|gültig|ok")
 _YES_OR_NO: Final = re.compile(r"(?i)0|1|true|false|yes|no|ja|nein|")
 """These plainly part the good rows from the bad, unlike a network's own grades."""
+_FLAGS: Final = re.compile(r"\{[\w ,]*\}")
+_BAD_FLAG: Final = re.compile(r"\{[\w ,]*\b(fault|down|stale|disabled|null)\b")
+"""With these flags, Niagara writes a value that was not measured."""
 _QUALITIES_MAX: Final = 8
 
 
@@ -44,6 +47,8 @@ def take_quality(
         likely = [each for each in free if _QUALITY.fullmatch(headers[each])]
         likely += columns.mostly(_VERDICT.match, free)
         likely += [each for each in free if is_long and _STATUS.fullmatch(headers[each])]
+        flagged = columns.mostly(_FLAGS.match, free)
+        likely += [each for each in flagged if _has_bad_flag(table, each)][-1:]
         likely = list(dict.fromkeys(likely))
         likely = likely if has_values or len(likely) < len(columns.free) else []
     if not likely:
@@ -61,7 +66,7 @@ def take_quality(
         return None
     is_plain = (
         "192" in qualities
-        or any(map(_VERDICT.match, qualities))
+        or any(_VERDICT.match(it) or _FLAGS.match(it) for it in qualities)
         or all(map(_YES_OR_NO.fullmatch, qualities))
     )
     is_plain |= any(folded(table.header[it]).startswith(("valid", "gültig")) for it in likely)
@@ -75,6 +80,11 @@ def take_quality(
     _ask(table, likely, qualities, doubts, can_be_series=not (is_long or has_values))
     columns.ignored += likely[1:]
     return likely[0]
+
+
+def _has_bad_flag(table: Table, column: int) -> bool:
+    cells = (it for block in table.blocks() for it in {*block.columns[column]})
+    return any(_BAD_FLAG.match(written(each)) for each in cells)
 
 
 def _qualities(table: Table, columns: list[int]) -> list[str]:
@@ -114,7 +124,8 @@ def _ask(
         return FileAnswer(words, {"quality": names[0], "good": good}, is_safe=is_safe)
 
     answers = [keep, *(only([each]) for each in qualities[:_QUALITIES_MAX] if each)]
-    if good := list(filter(_GOOD.match, qualities)):
+    harmless = [it for it in qualities if _FLAGS.match(it) and not _BAD_FLAG.match(it)]
+    if good := list(filter(_GOOD.match, qualities)) or harmless:
         is_clear = len(qualities) <= _QUALITIES_MAX and all(
             it in good or _VERDICT.match(it) for it in qualities
         )
