@@ -29,7 +29,7 @@ _LOOSE: Final = {
     "nauticalMile": ("nm",),
 }
 """Symbols of other units that people also write for a model's own."""
-_LABEL_OR_UNIT: Final = "{0} in its header may be a label or a unit; state the unit with --unit"
+_LABEL_OR_UNIT: Final = "{0} in its heading may be a label or a unit; state the unit with --unit"
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )

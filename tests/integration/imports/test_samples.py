@@ -383,3 +383,15 @@ def test_each_file_without_dates_gets_a_start_of_its_own(command, file):
         ("a.csv",),
         ("b.csv",),
     }
+
+
+@pytest.mark.parametrize("title", ["Unit: °F", "Temperatures in Fahrenheit", "Temp scale: F"])
+def test_a_titles_unit_that_names_no_column_is_not_taken_for_the_models(file, ledger, oven, title):
+    name = file(title, "time,AirT,Dew", f"{AT},50,40")
+    options = {"twin": "titled", "model": oven, "column": "AirT=temp"}
+    assert "--unit" in ledger.imports.plan(name, **options).refusals[0].cause
+    plan = ledger.imports.plan(name, **options, unit="AirT=°F")
+    assert "converted from degreeFahrenheit" in str(plan)
+    for harmless in ("Unit: °C", "Unit: kWh"):
+        name = file(harmless, "time,AirT,Dew", f"{AT},50,40")
+        assert ledger.imports.plan(name, **options).new.samples == 1

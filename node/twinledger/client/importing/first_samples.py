@@ -9,6 +9,7 @@ from twinledger.client.importing.staging import StagedSeries
 from twinledger.exchange.records import SampleRun
 from twinledger.exchange.tables.cells import value_label
 from twinledger.inputs.fitting import Slot
+from twinledger.inputs.temperatures import Mark
 from twinledger.inputs.units import quoted_unit
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
@@ -28,6 +29,7 @@ def first_samples(comparison: Comparison) -> Iterator[str]:
         name = printable(path_name(series.path) if is_one_twin else str(series), 70)
         unit = quoted_unit(run.unit)[1:-1]
         unit = unit[1:-1] if unit[:1] + unit[-1:] in ("()", "[]", "{}") else unit
+        unit += "?" * (Mark.LABEL in run.unit)
         rows.append((name, unit or "-", _labels(run.values), time))
         rows += _converted(comparison, series, run)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]

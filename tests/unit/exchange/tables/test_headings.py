@@ -8,6 +8,7 @@ from twinledger.exchange.records import SampleRun
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_table
 from twinledger.exchange.tables.text import delimited
+from twinledger.inputs.temperatures import Mark
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code
 
@@ -23,7 +24,8 @@ def blocks(request, monkeypatch):
 
 def units(folder, **options):
     records = read_table(folder / "a.csv", "a.csv", TableMapping.of({"twin": "p", **options}))
-    return [read_unit(each.unit) for each in records if isinstance(each, SampleRun)]
+    stated = [each.unit for each in records if isinstance(each, SampleRun)]
+    return [None if Mark.LABEL in each else read_unit(each) for each in stated]
 
 
 @pytest.mark.parametrize(
@@ -252,7 +254,7 @@ def test_a_further_header_of_a_register_needs_no_column_of_ids_to_be_noticed(tmp
 @pytest.mark.parametrize(
     "title", ["Air handling unit F", "Display unit: °F", "Unit: min", "Unit: kWh"]
 )
-def test_a_title_about_something_else_gives_no_unit(tmp_path, title):
+def test_a_title_about_something_else_gives_no_certain_unit(tmp_path, title):
     read(tmp_path, f"{title}\ntime,Level,Temp\n{DATA}", twin="p")
     assert units(tmp_path, column="Temp") == [None]
 

@@ -4,16 +4,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from twinledger.exchange.tables.time_headers import words
-from twinledger.inputs.unit_names import is_temperature, read_unit
+from twinledger.inputs.headers import OR, may_be_label, unit_in
+from twinledger.inputs.temperatures import Mark
+from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit
 from twinledger.inputs.units import conversion
 from twinledger.ledger.patterns import lazy_pattern
 
 _UNIT: Final = lazy_pattern(
-    r"(?i)(.{0,60}?)(?<![^\W_])(?:units?|einheit|unit[eé]s?|unidad|eenheid)(?:name|symbol)?"
+    r"(?i)(.{0,60}?)(?<![^\W_])(?:units?|einheit|unit[eé]s?|unidad|eenheid|scale(?=\W+[CFK]))"
+    r"(?:name|symbol)?"
     r"(?:\s{0,40}[:=]\s{0,40}|\s{1,40}(?=\S\S))(\S.{0,25})"
 )
 """A lone letter needs a colon, or "Air handling unit F" would be in Fahrenheit."""
 _OF_ALL: Final = ("", "ts", "data", "value", "measurement")
+_OF_READINGS: Final = lazy_pattern(
+    r"(?i)(?=\D{1,100}$).*(\b(values|readings|data|\w*werte|angaben|valeurs|valores|temp\w*)\b|°)"
+)
+"""Matches "All values in kWh", but not a fact with its number, such as "Height (ft): 12"."""
+_SCALE: Final = lazy_pattern(r"(?i)fahrenheit|celsius|\w\w+\)$")
 _TEMPERATURE: Final = lazy_pattern(r"temp|dew ?point|taupunkt")
 _NAME: Final = lazy_pattern(
     r"(?im)^\W{0,4}(?:station|sensor|logger|device|meter|site|location)(?:[ _]?name)?"
@@ -37,6 +45,27 @@ def unit_titles(titles: Sequence[str]) -> list[str]:
     """Returns the titles that state a known unit, other than one of time."""
     matches = filter(None, map(_UNIT.fullmatch, titles))
     return [it[0] for it in matches if read_unit(it[2]) and not conversion(it[2], "second")]
+
+
+def possible_units(titles: Sequence[str]) -> str:
+    """Returns the units that the titles may mean for any column, marked as uncertain.
+
+    A model with another unit of the same quantity refuses such values until --unit decides.
+    """
+    units = [match[2] for it in unit_titles(titles) if (match := _UNIT.fullmatch(it))]
+    for title in filter(_OF_READINGS.match, titles):
+        named = unit_in(title).split(OR)
+        units += (it for it in named if not may_be_label(it) or _SCALE.search(it))
+    symbols = {read_unit(it): bare_symbol(it) for it in units if read_unit(it)}
+    return OR.join(f"{Mark.LABEL}{{{each}}}" for each in symbols.values())
+
+
+def or_possible(unit: str, possible: str, *, own: str) -> str:
+    """Adds `possible_units` to a unit, unless the column's own one is sure or of their kind."""
+    if own and not may_be_label(own):
+        return unit
+    others = (it for it in possible.split(OR) if not (own and conversion(own, it)))
+    return OR.join(filter(None, (unit, *others)))
 
 
 def stated_units(titles: Sequence[str], headers: Mapping[int, str]) -> dict[int, tuple[str, str]]:

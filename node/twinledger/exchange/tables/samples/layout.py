@@ -14,7 +14,12 @@ from twinledger.exchange.tables.headings.shapes import (
     form_of,
     is_unit,
 )
-from twinledger.exchange.tables.headings.titles import stated_sensor, stated_units, unit_titles
+from twinledger.exchange.tables.headings.titles import (
+    possible_units,
+    stated_sensor,
+    stated_units,
+    unit_titles,
+)
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.other_times import check_other_times
 from twinledger.exchange.tables.samples.qualities import take_quality
@@ -45,6 +50,7 @@ class Layout:
         groups: The columns whose cells come before the name of each series.
         units: The column with each row's unit, by its column of values.
         stated_units: The units that the titles give to columns of values.
+        possible_units: The units in the titles, which may be those of any other column too.
         sensor: The columns that name one sensor in all rows, each with that name.
         new_names: What --rename calls the series that are no columns.
         unused: The columns that are left out although no option says so.
@@ -59,6 +65,7 @@ class Layout:
     groups: list[int] = field(default_factory=list)
     units: dict[int, int] = field(default_factory=dict)
     stated_units: dict[int, str] = field(default_factory=dict)
+    possible_units: str = ""
     sensor: tuple[tuple[str, str], ...] = ()
     new_names: dict[str, str] = field(default_factory=dict)
     unused: list[int] = field(default_factory=list)
@@ -140,6 +147,7 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
     stated = stated_units(table.titles, {i: table.header[i] for i in plain or numeric})
     bare = [it for it in layout.values if not table.unit(it) and it not in layout.units]
     layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
+    layout.possible_units = possible_units(table.titles)
     used = [f"{table.label(it)} by {quoted(stated[it][1])}" for it in layout.stated_units]
     layout.notes += [f"the titles give units to {listed(used)}"] if used else []
     placed = {title for _, title in stated.values()}

@@ -15,6 +15,7 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.columns import is_from_mirror
+from twinledger.exchange.tables.headings.titles import or_possible
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.layout import Layout
 from twinledger.exchange.tables.samples.sensors import STATE
@@ -81,6 +82,8 @@ class SeriesTypes:
             run.values = self._converted(key, run.values, unit_under(key.series, unit), wanted)
             unit, run.texts = wanted, ()
         run.unit = unit_under(key.series, beyond_name(self._one_series or run.series, unit))
+        if self._layout.possible_units and not (given or wanted):
+            run.unit = or_possible(run.unit, self._layout.possible_units, own=unit)
         run.sensor = self._layout.sensor
         return run
 
