@@ -6,19 +6,15 @@ import tempfile
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
-from typing import Any, BinaryIO, TypeAlias
+from typing import TYPE_CHECKING, Any, BinaryIO, TypeAlias
 
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl
 from twinledger.exchange.archive.reading import is_archive, read_archive
 from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.graphs.recognition import read_graph
 from twinledger.exchange.packages import Scratch, files_in, is_tar
 from twinledger.exchange.records import Loss, ModelDocument, Note, Record
-from twinledger.exchange.tables.exported import read_exported
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.members import Members
+from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.reading import read_arrow, read_table
-from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import (
     errors_naming,
@@ -26,7 +22,16 @@ from twinledger.files.user_files import (
     is_model_file,
     read_model_files,
 )
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
+
+if TYPE_CHECKING:
+    from twinledger.dtdl import parser
+    from twinledger.exchange.tables import exported, members
+else:
+    parser = deferred("twinledger.dtdl.parser")
+    exported = deferred("twinledger.exchange.tables.exported")
+    members = deferred("twinledger.exchange.tables.members")
 
 OpenSource: TypeAlias = Callable[[TableMapping], Generator[Record, None, None]]
 
@@ -89,8 +94,8 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
     sheet = None if mapping.sheet == ALL_SHEETS else mapping.sheet
-    if form is Format.XLSX and (exported := read_exported(path, name, sheet)):
-        return exported
+    if form is Format.XLSX and (records := exported.read_exported(path, name, sheet)):
+        return records
     is_tar_file = form is Format.PACKAGE and is_tar(path, name)  # it begins with any file's name
     if not is_tar_file and (records := read_graph(path, name, sheet)) is not None:
         return records
@@ -102,12 +107,14 @@ def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
         return read_archive(path, str(path))
     if mapping.table:
         return _read_members(path, str(path), mapping)
-    if exported := read_exported(path, str(path)):
-        return exported
+    if records := exported.read_exported(path, str(path)):
+        return records
     try:
-        documents, others = read_model_files([path], DOCUMENT_BYTES_MAX, looks_like_dtdl)
+        documents, others = read_model_files(
+            [path], parser.DOCUMENT_BYTES_MAX, parser.looks_like_dtdl
+        )
     except LedgerError as error:
-        if next(hidden_model_files([path], looks_like_dtdl), None) and not mapping.given():
+        if next(hidden_model_files([path], parser.looks_like_dtdl), None) and not mapping.given():
             raise LedgerError(Code.FILE_UNREADABLE, error.detail) from None
         return _read_members(path, str(path), mapping)  # it reports an unreadable file too
     if _are_metadata(documents.values(), mapping):
@@ -116,8 +123,8 @@ def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
 
 
 def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
-    files = files_in(path, name, is_model_file, DOCUMENT_BYTES_MAX)
-    documents = [(f"{name}:{member}", it) for member, it in files if looks_like_dtdl(it)]
+    files = files_in(path, name, is_model_file, parser.DOCUMENT_BYTES_MAX)
+    documents = [(f"{name}:{member}", it) for member, it in files if parser.looks_like_dtdl(it)]
     if not documents or _are_metadata((it for _, it in documents), mapping):
         return _read_members(path, name, mapping)
     return _ontology(name, documents, len(files) - len(documents))
@@ -131,7 +138,7 @@ def _are_metadata(documents: Iterable[bytes], mapping: TableMapping) -> bool:
 
 def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     with closing(Scratch(path, name)) as scratch:
-        yield from Members(path, name, mapping, scratch).records(_read_file)
+        yield from members.Members(path, name, mapping, scratch).records(_read_file)
 
 
 def _ontology(name: str, documents: Iterable[tuple[str, bytes]], others: int) -> Iterator[Record]:

@@ -9,8 +9,9 @@ from typing import Final
 from twinledger.inputs.numerals import CURRENCIES
 from twinledger.inputs.temperatures import Mark, mark_by_name, split_mark
 from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit, symbols_like
+from twinledger.ledger.patterns import lazy_pattern
 
-_WORD: Final = re.compile(r"(?i)deg(rees?)?[ _][CF](?![a-z])|[^\s_,;:()[\].-]{1,40}")
+_WORD: Final = lazy_pattern(r"(?i)deg(rees?)?[ _][CF](?![a-z])|[^\s_,;:()[\].-]{1,40}")
 _ENDINGS: Final = (
     re.compile(r"(?i)[ _]([a-z]{1,3}3?_(?:s|h|hr|min|m2|m3))"),  # wind_km_h
     re.compile(r"(?i)[ _(](psi|m?bar|kpa)[ga]"),  # pressure_psig
@@ -18,32 +19,36 @@ _ENDINGS: Final = (
     re.compile(r"(?<=[a-z]{3})([CF])|^[A-Z]/(\w+)"),  # tempF, P/kW
 )
 """Further spellings of a unit at a header's end, none of which is certain."""
-_PLAIN_WORDS: Final = re.compile(r"(?i)min|in|second|day|hour|var|turn|bit")
+_PLAIN_WORDS: Final = lazy_pattern(r"(?i)min|in|second|day|hour|var|turn|bit")
 """Outside brackets, these seldom name a header's unit."""
-_BEFORE_AMOUNT: Final = re.compile(r"(?i)(per|pro|je|at[ _][\d.,]+|@ ?[\d.,]+)[ _]$")
-_NO_UNIT: Final = re.compile(
+_BEFORE_AMOUNT: Final = lazy_pattern(r"(?i)(per|pro|je|at[ _][\d.,]+|@ ?[\d.,]+)[ _]$")
+_NO_UNIT: Final = lazy_pattern(
     r"(?i:avg|average|mean|max|smp|tot|total|std|raw|value|real|float|double|d?int|integer|bool)"
     r"|[A-Z]{2,}[-_]?\d{2,}\w*|\w+ \d+|[\W\d_]*"
 )
-_CANDIDATE: Final = re.compile(
+_CANDIDATE: Final = lazy_pattern(
     r"\([^(]{1,40}\)$|\[[^[]{1,40}\]$|\([^()]{1,40}\)|\[[^][]{1,40}\]|[°º][CF](?![^\W_])"
     r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)|(?<=, )%$"
 )
-_BEFORE_REMARK: Final = re.compile(r", ([^\s(]{1,20})(?= \([^():]+:[^()]+\)$)")
+_BEFORE_REMARK: Final = lazy_pattern(r", ([^\s(]{1,20})(?= \([^():]+:[^()]+\)$)")
 """Finds the unit in "RH, % (S/N: 205)"."""
-_QUALIFIERS: Final = re.compile(r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*")
+_QUALIFIERS: Final = lazy_pattern(
+    r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*"
+)
 """Words that often follow a header's unit, as in "[psig] avg", and seldom a name in brackets."""
-_BEFORE_LABEL: Final = re.compile(r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$")
-_BEFORE_CONDITION: Final = re.compile(r"(?i)(\bat|\bbei|@) ?-?[\d.,]+ ?$")
+_BEFORE_LABEL: Final = lazy_pattern(
+    r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$"
+)
+_BEFORE_CONDITION: Final = lazy_pattern(r"(?i)(\bat|\bbei|@) ?-?[\d.,]+ ?$")
 """The unit in "Density at 15 °C" is not the column's."""
-_TAG: Final = re.compile(r"\[[A-Z]+-?\d*\]")
+_TAG: Final = lazy_pattern(r"\[[A-Z]+-?\d*\]")
 OR: Final = " or "
 """Joins the units of a header that has several."""
-_BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
+_BRACKETED: Final = lazy_pattern(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 """In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
-_MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
+_MAY_BE_LABEL: Final = lazy_pattern(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
-_FOREIGN: Final = re.compile(
+_FOREIGN: Final = lazy_pattern(
     r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
     r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
     r"|[万千](kwh?|m3|t)"

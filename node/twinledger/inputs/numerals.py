@@ -4,18 +4,22 @@ import math
 import re
 from typing import Final, NamedTuple
 
+from twinledger.ledger.patterns import lazy_pattern
+
 _NUMBER: Final = (
     r"([+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))([eE][+-]?\d{1,4})?"
     r"(?!T\d{4}) ?"  # 20260301T0700Z is a time
 )
-SHORT_UNIT: Final = re.compile(
+SHORT_UNIT: Final = lazy_pattern(
     _NUMBER + r" {0,2}((?:abs °|delta °|[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?"
 )
 """For a cell, which may as well be a text that begins with a digit."""
-ANY_UNIT: Final = re.compile(_NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?")
+ANY_UNIT: Final = lazy_pattern(
+    _NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?"
+)
 """For a text that must be a number, such as 212 degreeFahrenheit."""
 CURRENCIES: Final = ("$", "€", "£")
-PREFIXED: Final = re.compile(r"([+-]?)(?:([%$€£]) ?(?!0\d)|(?<=[+-]) +)([+-]?[\d.,]+)")
+PREFIXED: Final = lazy_pattern(r"([+-]?)(?:([%$€£]) ?(?!0\d)|(?<=[+-]) +)([+-]?[\d.,]+)")
 """A cell such as + 20.5, %55 or -$0.09. $0040 is hexadecimal, and + 49 301 a telephone number."""
 _WITH_MARK: Final = {
     ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),

@@ -3,9 +3,10 @@
 DTDL cannot mark a difference, so the writer says it before the unit, or the value's name shows it.
 """
 
-import re
 from enum import StrEnum
 from typing import Final
+
+from twinledger.ledger.patterns import lazy_pattern
 
 
 class Mark(StrEnum):
@@ -22,22 +23,22 @@ class Mark(StrEnum):
 
 KELVIN_MIN: Final = 150
 """Fewer kelvins are more often a difference than a temperature."""
-_MARK: Final = re.compile(
+_MARK: Final = lazy_pattern(
     r"(?P<DIFFERENCE>[Δ∆]|\bdelta[ _]?)|(?P<ABSOLUTE>\babs[ _]?)|(?P<DOUBTFUL>¿)|(?P<LABEL>¡)"
 )
-_DELTA: Final = re.compile("[Δ∆]")
-_WORD: Final = re.compile(r"(?<![^\W\d_])dT(?:emp)?(?![a-z])|[A-ZÄÖÜ]?[a-zäöüß]+|[A-Z]+(?![a-z])")
+_DELTA: Final = lazy_pattern("[Δ∆]")
+_WORD: Final = lazy_pattern(r"(?<![^\W\d_])dT(?:emp)?(?![a-z])|[A-ZÄÖÜ]?[a-zäöüß]+|[A-Z]+(?![a-z])")
 _NOUNS: Final = (
     r"delta|(t|temp)?diff|spread|superheat|subcool(ing)?|überhitzung|unterkühlung|deviation"
     r"|dead ?band|\w*(differen(ce|z)|spreizung|hysteres(is|e))"
 )
 _OF_TEMPERATURE: Final = r"(?-i:dT)(emp)?|delta ?t(emp\w*)?|temp\w* ?differen(ce|z)"
-_ANYWHERE: Final = re.compile(rf"(?i)\b({_OF_TEMPERATURE})\b")
-_AT_THE_END: Final = re.compile(
+_ANYWHERE: Final = lazy_pattern(rf"(?i)\b({_OF_TEMPERATURE})\b")
+_AT_THE_END: Final = lazy_pattern(
     rf"(?i)\b({_NOUNS}|{_OF_TEMPERATURE})"
     r"( (in|deg|degree|[cfk]|kelvin|celsius|fahrenheit|avg|mean))*( (min|max)(?<!band m..))?$"
 )
-_DOUBTFUL: Final = re.compile(
+_DOUBTFUL: Final = lazy_pattern(
     rf"(?i)\b(t|temp)?({_NOUNS}|dt|deltat|differential|lift|rise|drop|approach|offset|swing"
     r"|gradient|change|increase|decrease|error|tolerance|margin|anomaly|drift|bias|correction"
     r"|accuracy|uncertainty|depression|glide|std|stdd?ev|sd)\b|abweichung|anstieg|toleranz|urhub"

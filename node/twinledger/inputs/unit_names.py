@@ -11,6 +11,7 @@ from typing import Final
 
 from twinledger.dtdl.units import units_by_type
 from twinledger.inputs.temperatures import split_mark
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import excerpt
 from twinledger.proofs.wording.units import symbol
 
@@ -77,7 +78,7 @@ _IN_WORDS: Final = (
     ("^degrees(?=.)", "degree"),
 )
 """Turns "Meters/Second" and "degrees F" into known spellings."""
-_RATE: Final = re.compile(r"(.+?)(?:/([hs])(?:r|our|ec)|(s|h|min)-1)")
+_RATE: Final = lazy_pattern(r"(.+?)(?:/([hs])(?:r|our|ec)|(s|h|min)-1)")
 """As in m3/hr and m s-1."""
 _PLAIN: Final = str.maketrans("²³₂º˚\u03bc\u2126", "232°°µΩ", " ^·")
 _WITH_ANY_PREFIX: Final = ("pascal", "newton", "newtonMetre", "litre", "ohm", "ampere", "volt")

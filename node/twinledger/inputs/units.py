@@ -1,7 +1,6 @@
 """Converts numbers between units. A stated unit is converted to its model's, or refused."""
 
 import math
-import re
 from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
@@ -15,6 +14,7 @@ from twinledger.inputs.unit_names import SIZES, ZEROS, bare_symbol, read_unit
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import printable
 
 _HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "G": "gForce", "B": "bel"}
@@ -33,7 +33,7 @@ _LABEL_OR_UNIT: Final = "{0} in its heading may be a label or a unit; state the 
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
-_GAUGE: Final = re.compile(r"(?i)(?:(?<=psi|bar)|(?<=pa))[(-]?[gadü]$")
+_GAUGE: Final = lazy_pattern(r"(?i)(?:(?<=psi|bar)|(?<=pa))[(-]?[gadü]$")
 _UNMARKED: Final = str.maketrans("", "", Mark.DOUBTFUL + Mark.LABEL + "{}")
 _MAGNITUDE_MAX: Final = 2**63
 

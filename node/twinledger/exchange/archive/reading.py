@@ -10,9 +10,8 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
 from pathlib import Path
-from typing import IO, Any, Final, TypeAlias
+from typing import IO, TYPE_CHECKING, Any, Final, TypeAlias
 
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX
 from twinledger.exchange.archive import manifest, sample_rows
 from twinledger.exchange.archive.earlier_models import ModelTimeline
 from twinledger.exchange.archive.manifest import Omission
@@ -30,8 +29,14 @@ from twinledger.exchange.records import (
 )
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import json_form
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
+
+if TYPE_CHECKING:
+    from twinledger.dtdl import parser
+else:
+    parser = deferred("twinledger.dtdl.parser")
 
 LINE_BYTES_MAX: Final = json_form.MAX_CHARACTERS
 _BLOCK_BYTES: Final = 2**20
@@ -127,7 +132,7 @@ class _Archive:
 
     def document(self, member: str) -> bytes:
         """Returns a file of models."""
-        raw = self._whole(member, DOCUMENT_BYTES_MAX)
+        raw = self._whole(member, parser.DOCUMENT_BYTES_MAX)
         with _faults_at(Position(f"{self._name}/{member}")):
             models = json_form.parse(raw.decode("utf-8-sig"))
         self._check_count(member, len(models) if isinstance(models, list) else 1, "models")

@@ -5,18 +5,27 @@ import zipfile
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.dtdl.parser import is_meant_as_dtdl
-from twinledger.exchange.graphs import azure, azure_sheets, ditto
 from twinledger.exchange.graphs.documents import begins_like_json, check_size, json_values
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import Note, Position, Record
-from twinledger.exchange.tables.workbooks.sheets import sheet_rows
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
+
+if TYPE_CHECKING:
+    from twinledger.dtdl import parser
+    from twinledger.exchange.graphs import azure, azure_sheets, ditto
+    from twinledger.exchange.tables.workbooks import sheets
+else:
+    parser = deferred("twinledger.dtdl.parser")
+    azure = deferred("twinledger.exchange.graphs.azure")
+    azure_sheets = deferred("twinledger.exchange.graphs.azure_sheets")
+    ditto = deferred("twinledger.exchange.graphs.ditto")
+    sheets = deferred("twinledger.exchange.tables.workbooks.sheets")
 
 _Values = Iterable[tuple[Position, Any]]
 
@@ -89,7 +98,9 @@ def _read_zip(path: Path, name: str, sheet: str | None) -> Iterator[Record] | No
             from twinledger.exchange.graphs import aas_files  # noqa: PLC0415
 
         return _noted(name, "an AASX package", aas_files.read_package(path, name))
-    if may_be_graph and (records := azure_sheets.read_sheet(sheet_rows(path, name, sheet), name)):
+    if may_be_graph and (
+        records := azure_sheets.read_sheet(sheets.sheet_rows(path, name, sheet), name)
+    ):
         return _noted(name, "a spreadsheet of Azure Digital Twins Explorer", records)
     return None
 
@@ -105,7 +116,7 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     rest = json_values(path, name)
     start, first = next(rest)
     values = chain([(start, first)], rest)
-    if is_meant_as_dtdl(first[:1] if isinstance(first, list) else first):
+    if parser.is_meant_as_dtdl(first[:1] if isinstance(first, list) else first):
         return _noted(name, "DTDL models", _models(values, start))
     if isinstance(first, dict) and azure.GRAPH in first:
         return _noted(name, "a graph from Azure Digital Twins Explorer", azure.read_export(values))

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 else:
     unit_names = deferred("twinledger.inputs.unit_names")
 
+ALL_SHEETS: Final = "*"
 MAPPING_BYTES_MAX: Final = 2**20
 
 Options: TypeAlias = Mapping[str, Any]

@@ -15,11 +15,11 @@ from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
 from twinledger.exchange.records import Loss, Record
 from twinledger.exchange.tables.combining import Combination, check_only_one
-from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_description, is_log
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.exchange.tables.text.encodings import unicode_form
-from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS, has_sheet_of_data
+from twinledger.exchange.tables.workbooks.sheets import has_sheet_of_data
 from twinledger.files.user_files import errors_naming, is_of_a_tool
 from twinledger.ledger.errors import Code, LedgerError
 

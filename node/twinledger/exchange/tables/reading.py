@@ -12,31 +12,30 @@ from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Note, Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.asking.untimed import asking_for_names
-from twinledger.exchange.tables.combining import Combination
-from twinledger.exchange.tables.exported import (
-    DESCRIBED_COLUMNS,
-    exported_relationships,
-    exported_twins,
-)
 from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
-from twinledger.exchange.tables.headings.parts import read_parts
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.members import Members
-from twinledger.exchange.tables.registers import (
-    RegisterReader,
-    read_tags,
-    relationship_records,
-)
+from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.samples.reader import SampleReader
 from twinledger.exchange.tables.table import Table, argument, listed
 from twinledger.exchange.tables.text.opening import open_text
-from twinledger.exchange.tables.workbooks.sheets import ALL_SHEETS, Workbook, open_sheet
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+    from twinledger.exchange.tables import combining, exported, members, registers
+    from twinledger.exchange.tables.headings import parts
+    from twinledger.exchange.tables.workbooks import sheets
+else:
+    combining = deferred("twinledger.exchange.tables.combining")
+    exported = deferred("twinledger.exchange.tables.exported")
+    members = deferred("twinledger.exchange.tables.members")
+    registers = deferred("twinledger.exchange.tables.registers")
+    parts = deferred("twinledger.exchange.tables.headings.parts")
+    sheets = deferred("twinledger.exchange.tables.workbooks.sheets")
+
 
 _WORKBOOKS: Final = {*Format} - {Format.TEXT, Format.PARQUET, Format.COMPRESSED, Format.PACKAGE}
 
@@ -56,11 +55,11 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
 
 def _read_sheets(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
-        book = Workbook(path, name, mapping.encoding)
-        sheets = book.with_data(mapping) or [book.chosen(None, book.filled)]
-    readers = {it: partial(_read, partial(book.table, it), path, name) for it in sheets}
+        book = sheets.Workbook(path, name, mapping.encoding)
+        chosen = book.with_data(mapping) or [book.chosen(None, book.filled)]
+    readers = {it: partial(_read, partial(book.table, it), path, name) for it in chosen}
     shared = replace(mapping, combine=None)
-    yield from Combination(name, "sheet", readers, shared).records(mapping.combine)
+    yield from combining.Combination(name, "sheet", readers, shared).records(mapping.combine)
     if others := [each for each in book.filled if each not in readers]:
         yield Note(f"{name}: sheets left out: {listed(map(argument, others))}")
 
@@ -97,24 +96,24 @@ def open_table(path: Path, name: str, mapping: TableMapping, *, offers_all: bool
             return open_parquet(path, name)
         if form is Format.TEXT:
             return open_text(path, name, mapping)
-        return open_sheet(path, name, mapping, offers_all=offers_all)
+        return sheets.open_sheet(path, name, mapping, offers_all=offers_all)
 
 
 def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:
     with ExitStack() as on_error:
         scratch = on_error.enter_context(closing(Scratch(path, name)))
-        members = Members(path, name, mapping, scratch)
-        member = members.only_table()
-        table = open_table(member.path, members.name_of(member.name), members.mapping)
+        package = members.Members(path, name, mapping, scratch)
+        member = package.only_table()
+        table = open_table(member.path, package.name_of(member.name), package.mapping)
         on_error.pop_all()
-    table.notes += (f"left out: {each.what}" for each in members.losses())
+    table.notes += (f"left out: {each.what}" for each in package.losses())
     table.blocks = scratch.kept_for(table.blocks)
     return table
 
 
 def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     if mapping.parts:
-        return read_parts(table, mapping, _records)
+        return parts.read_parts(table, mapping, _records)
     given = mapping.given()
     of_samples, of_registers, of_relationships = (
         [f"--{each.replace('_', '-')}" for each in mapping.only_for(kind)]
@@ -123,18 +122,20 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     if len(kinds := [it[0] for it in (of_samples, of_registers, of_relationships) if it]) > 1:
         detail = f"{' and '.join(kinds)} are for different kinds of table; import each on its own"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    if is_exported_register(table.header) and not given.keys() - {"id", "sheet"}:
-        return exported_twins(table)
-    if tuple(table.header) == DESCRIBED_COLUMNS and not given.keys() - {"sheet"}:
-        return exported_relationships(table)
+    if is_exported_register(table.header) and given.keys() <= {"id", "sheet"}:
+        return exported.exported_twins(table)
+    if given.keys() <= {"sheet"} and tuple(table.header) == exported.DESCRIBED_COLUMNS:
+        return exported.exported_relationships(table)
     if of_registers and not mapping.id:
         detail = f"{table.name}: {of_registers[0]} is for a register of twins: add --id COL"
         raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "id"})
     if mapping.id:
-        return RegisterReader(table, mapping, mapping.id).records()
+        return registers.RegisterReader(table, mapping, mapping.id).records()
     if of_relationships or (not of_samples and names_relationships(table.header)):
-        return relationship_records(table, mapping)
+        return registers.relationship_records(table, mapping)
     tags = None
     if mapping.tags is not None:
-        tags = read_tags(open_table(mapping.tags, str(mapping.tags), TableMapping(id="tag")))
+        tags = registers.read_tags(
+            open_table(mapping.tags, str(mapping.tags), TableMapping(id="tag"))
+        )
     return SampleReader(table, mapping, tags).records()

@@ -1,6 +1,5 @@
 """Tells the sheets or files that hold data from those that describe it, by their first rows."""
 
-import re
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, islice
 from typing import Final
@@ -18,17 +17,18 @@ from twinledger.exchange.tables.headings.shapes import (
 )
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import folded
+from twinledger.ledger.patterns import lazy_pattern
 
 _ROWS_EXAMINED: Final = 1000
 _COLUMNS_EXAMINED: Final = 100
 _ROWS_OF_DATA: Final = 5
-_YEAR_OR_DATE: Final = re.compile(r"\d{1,4}[-./]\w{1,3}[-./]\d\d|(19|20)\d\d\b")
+_YEAR_OR_DATE: Final = lazy_pattern(r"\d{1,4}[-./]\w{1,3}[-./]\d\d|(19|20)\d\d\b")
 """A doubtful table is kept, so this is enough of a time."""
-_DESCRIPTION: Final = re.compile(
+_DESCRIPTION: Final = lazy_pattern(
     r"(?<![a-z])(read ?me|lies ?mich|lisez.?moi|licen[cs]e|copying|change ?log|citation"
     r"|meta ?dat(a|en)|disclaimer)(?![a-z])"
 )
-_BESIDE_DATA: Final = re.compile(
+_BESIDE_DATA: Final = lazy_pattern(
     r"(\w+ )?(info(rmation)?(s|en)?|about|notes?|details|events|summary|statistics|settings"
     r"|legende?|cover|contents|description|instructions|help|meta"
     r"|hinweise|deckblatt|zusammenfassung)"

@@ -1,6 +1,5 @@
 """A table of any format: a header, and blocks of rows that can be read any number of times."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
@@ -13,6 +12,7 @@ from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, unit_in, unit_under
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import first_few, printable
 
 COLUMNS_MAX: Final = 16_384
@@ -25,7 +25,7 @@ BLOCK_CELLS: Final = 100_000
 WRONG_WIDTH: Final = "rows with a wrong number of cells"
 NO_HEADER: Final = "no header"
 _NAMED_MAX: Final = 8
-_OTHER_UNIT: Final = re.compile(r"\S{1,12}|\S{1,20}/\S{1,20}")
+_OTHER_UNIT: Final = lazy_pattern(r"\S{1,12}|\S{1,20}/\S{1,20}")
 """Below a header, this is a unit even if it is unknown. A dash or a description is none."""
 
 Row: TypeAlias = tuple[int, Sequence[Any]]

@@ -27,7 +27,7 @@ def test_an_ordinary_workbook_is_not_parsed(tmp_path: Path, monkeypatch: pytest.
     book = openpyxl.Workbook()
     book.active.append(["ModelID", "ID"])
     book.save(tmp_path / "a.xlsx")
-    monkeypatch.delattr(recognition, "sheet_rows")
+    monkeypatch.delattr(recognition, "sheets")
     assert read_graph(tmp_path / "a.xlsx", "a.xlsx") is None
 
 

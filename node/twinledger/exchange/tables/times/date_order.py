@@ -27,9 +27,10 @@ from twinledger.inputs.dates import (
 )
 from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.patterns import lazy_pattern
 
 FIRST: Final = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
-_HALF_DAY: Final = re.compile(r"(?i)\d\s?[ap]\.? ?m\b")
+_HALF_DAY: Final = lazy_pattern(r"(?i)\d\s?[ap]\.? ?m\b")
 _DATES_MAX: Final = 100_000
 _BILL_DAYS_MIN: Final = 20
 _MONTH_DAYS: Final = range(28, 32)

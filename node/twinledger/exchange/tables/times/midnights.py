@@ -1,14 +1,14 @@
 """Meters write the 00:00 that ends a day beside that day's date. It is 24 hours later."""
 
-import re
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.table import Block, argument, quoted
 from twinledger.exchange.tables.times.time_parts import TimeParts
+from twinledger.ledger.patterns import lazy_pattern
 
-_MIDNIGHT: Final = re.compile(r"(?i)0+([:., ]0+)*(?![\d:.,]| \d)|12(:00)+ ?a")
+_MIDNIGHT: Final = lazy_pattern(r"(?i)0+([:., ]0+)*(?![\d:.,]| \d)|12(:00)+ ?a")
 
 
 class _Row(NamedTuple):

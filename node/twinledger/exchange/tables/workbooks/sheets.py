@@ -6,14 +6,14 @@ from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from itertools import dropwhile, islice
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.headings.body import headed_table
 from twinledger.exchange.tables.headings.header import find_heading
-from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_side_sheet
 from twinledger.exchange.tables.table import (
     BLOCK_CELLS,
@@ -28,9 +28,16 @@ from twinledger.exchange.tables.text.wrappers import is_own_header, unwrapped
 from twinledger.exchange.tables.workbooks import number_formats
 from twinledger.exchange.tables.workbooks.grid import Grid
 from twinledger.exchange.tables.workbooks.xlsx import XlsxCells, scanned_sheets
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 
-ALL_SHEETS: Final = "*"
+if TYPE_CHECKING:
+    from twinledger.exchange.tables.workbooks import html_tables, xls, xml_sheets
+else:
+    html_tables = deferred("twinledger.exchange.tables.workbooks.html_tables")
+    xls = deferred("twinledger.exchange.tables.workbooks.xls")
+    xml_sheets = deferred("twinledger.exchange.tables.workbooks.xml_sheets")
+
 _ANSWERS_MAX: Final = 20
 _EXACT_MAX: Final = 2**53
 
@@ -39,8 +46,6 @@ def _sheets_of(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
     form = format_of(path, name)
     if form is Format.XLSX:
         return scanned_sheets(path, name)
-    from twinledger.exchange.tables.workbooks import html_tables, xls, xml_sheets  # noqa: PLC0415
-
     if form in (Format.XLS, Format.HTML):
         return (xls.read_xls if form is Format.XLS else html_tables.read_html)(path, name, encoding)
     if form is Format.ODS:
