@@ -25,7 +25,7 @@ from twinledger.ledger.untrusted import excerpt
 
 MEMBERS_MAX: Final = 100_000
 UNPACKED_BYTES_ALLOWED: Final = 256 * 2**20
-"""What any package may unpack to. A larger one must also keep to `RATIO_MAX`."""
+"""Any package may unpack to this size. A larger one must also keep to `RATIO_MAX`."""
 RATIO_MAX: Final = 100
 """Tables of samples shrink to about a twentieth, and files that are made to fill memory to a
 thousandth."""

@@ -32,7 +32,7 @@ class FileAnswer(NamedTuple):
 
     @property
     def is_mere_blank(self) -> bool:
-        """Whether all it says is which option the user must give."""
+        """Whether it only names an option, whose value the user must give."""
         return [*self.options.values()] == [self.blank]
 
     def filled(self, text: str) -> "FileAnswer":
@@ -62,7 +62,7 @@ class FileAnswer(NamedTuple):
 
 
 def together(*answers: FileAnswer) -> FileAnswer:
-    """Returns one answer that says all that some do. At most one of them has a blank."""
+    """Combines several answers into one. At most one of them has a blank."""
     options: dict[str, Any] = {}
     for each in answers:
         options = each.added_to(options)
@@ -80,7 +80,7 @@ class FileQuestion(NamedTuple):
     """Something about a file that its user must decide.
 
     Attributes:
-        file: What messages call the file; empty if `text` names it.
+        file: The file's name in messages; empty if `text` names it.
         text: The problem, and after a colon the advice.
         options: The names of all options that can decide it.
         answers: The answers, the likeliest first. There are none if the file itself must change,
@@ -133,7 +133,7 @@ class FirstRows(NamedTuple):
     """The beginning of a table as it was read, in short printable texts.
 
     Attributes:
-        file: What messages call it.
+        file: Its name in messages.
         header: The names of its first columns; none if its lines are not yet split into cells.
         rows: The line and the first cells of each row.
         width: The number of all its columns.
@@ -153,14 +153,14 @@ class FirstRows(NamedTuple):
 
 
 class Inquiry(NamedTuple):
-    """All that is open about one source of an import.
+    """The open questions about one source of an import.
 
     Attributes:
         questions: The questions. Later ones suppose the first answers to earlier ones.
         first_rows: The table that they are about.
         solutions: If there are few, all sets of answers with which the source can be read.
         is_table: False if it is known that the options for tables do not change its reading.
-        hints: What stops nothing, but may call for an option in the same run.
+        hints: Warnings that do not stop the import, but may call for an option in the same run.
     """
 
     questions: Sequence[FileQuestion] = ()
@@ -240,7 +240,7 @@ def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
 
 
 class Doubts:
-    """Collects what only the user can decide, so that one message names all the options."""
+    """Collects the questions about a table, so that one message names all the options."""
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -1,4 +1,4 @@
-"""What every reader yields, whatever the format of its file.
+"""The records that every reader yields, whatever the format of its file.
 
 Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
 """
@@ -201,7 +201,7 @@ class Note(NamedTuple):
 
 
 class Item(StrEnum):
-    """What an import accounts for. Entries are to a JSON file what rows are to a table."""
+    """A kind of item that an import counts. A table has rows, and a JSON file has entries."""
 
     ROWS = auto()
     ENTRIES = auto()

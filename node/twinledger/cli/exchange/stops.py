@@ -1,4 +1,4 @@
-"""What an import prints when it cannot go on: all questions, and the commands that settle them."""
+"""Prints why an import cannot go on: all questions, and the commands that settle them."""
 
 import json
 import os
@@ -63,20 +63,23 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
                 f"This applies to {table_count:,} files. If their answers differ, such as their"
                 " twins, import each on its own."
             )
-        step = "run the command that is right" if len(own) > 1 else "run"
-        if len({repr(with_answers({}, it).get("table")) for it in inquiry.solutions}) > 1:
-            step = "for each table that you want, run the command that is right"
-        if len({with_answers({}, it).get("sheet") for it in inquiry.solutions}) > 1:
-            step = "for each sheet that you want, run the command that is right"
-        if any(placeholder("")[:-1] in each.command for each in own):
-            step = f"replace each '{placeholder('...')}', and {step}"
-        lines += [f"Next: {step}:", *_command_lines(own)] if own else []
+        lines += [f"Next: {_next_step(inquiry, own)}:", *_command_lines(own)] if own else []
     if wants_json():
         hints = [it for each in error.inquiries for it in each.hints]
         _print_json(error, commands, questions=to_json(error.questions), hints=hints)
     else:
         click.echo("\n".join(lines), err=True)
     click.get_current_context().exit(1)
+
+
+def _next_step(inquiry: Inquiry, commands: Sequence[_Next]) -> str:
+    step = "run the command that is right" if len(commands) > 1 else "run"
+    for option in ("table", "sheet"):
+        if len({repr(with_answers({}, it).get(option)) for it in inquiry.solutions}) > 1:
+            step = f"for each {option} that you want, run the command that is right"
+    if any(placeholder("")[:-1] in each.command for each in commands):
+        return f"replace each '{placeholder('...')}', and {step}"
+    return step
 
 
 def stop_at_plan(
@@ -127,9 +130,8 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
     for index, each in enumerate(inquiries):
         is_affected = each.is_table or each.questions or has_sheet
         has_own_start = any("start" in it.options for it in each.questions)
-        (alike[str(index) if has_own_start else needs[index]] if is_affected else others).append(
-            index
-        )
+        key = str(index) if has_own_start else needs[index]
+        (alike[key] if is_affected else others).append(index)
     first, *rest = sorted(alike.values(), key=lambda it: bool(inquiries[it[0]].questions))
     return [first + others, *rest]
 
@@ -195,14 +197,14 @@ def row_lines(first: FirstRows, questions: Sequence[FileQuestion]) -> Iterator[s
     widths = [max(map(cell_len, each)) for each in zip_longest(*rows, fillvalue="")]
     if first.width > 1 and sum(widths) + 3 * len(widths) > room:
         widths = [min(each, _CELL_WIDTH_MAX) for each in widths]
-    shown = [*range(len(widths))]
+    kept = [*range(len(widths))]
     asked = {0, 1, *(index + 1 for index in first.columns_in(questions))}
     for index in reversed(range(max(asked))):  # make room for the columns that are asked about
-        if index not in asked and sum(widths[i] + 3 for i in shown if i <= max(asked)) > room - 3:
+        if index not in asked and sum(widths[i] + 3 for i in kept if i <= max(asked)) > room - 3:
             widths[index] = 0
-            shown = [i for i in shown if i != index + 1 or widths[i]]
+            kept = [i for i in kept if i != index + 1 or widths[i]]
     for row in rows:
-        cells = (_fitted(row[i], widths[i]) if widths[i] else "" for i in shown if i < len(row))
+        cells = (_fitted(row[i], widths[i]) if widths[i] else "" for i in kept if i < len(row))
         line = ("  " + " | ".join(cells)).replace("|  |", "|..|")
         yield _fitted(line.rstrip(), room).rstrip()
 

@@ -1,4 +1,4 @@
-"""What a column's header says about times, in the languages that loggers and meters write."""
+"""Recognizes the words for times in headers, in the languages that loggers and meters write."""
 
 import re
 import unicodedata

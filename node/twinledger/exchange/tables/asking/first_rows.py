@@ -37,7 +37,7 @@ def showing_rows(table: Table) -> Iterator[None]:
 
 @contextmanager
 def showing_lines(path: Path, name: str, encoding: str | None) -> Iterator[None]:
-    """Gives those without rows the lines of a text file, from just above the first in doubt."""
+    """Adds a text file's lines to questions that have no rows, from just above the first doubt."""
     try:
         yield
     except FileAmbiguous as error:
@@ -56,13 +56,13 @@ def showing_lines(path: Path, name: str, encoding: str | None) -> Iterator[None]
                 for line, text in enumerate(texts, 1)
                 if line >= first and text.strip()
             )
-            if shown := [*islice(rows, _LINES)]:
-                error.first_rows = FirstRows(name, (), shown)
+            if lines := [*islice(rows, _LINES)]:
+                error.first_rows = FirstRows(name, (), lines)
         raise
 
 
 def _as_utf8(start: bytes, form: str, given: str | None) -> bytes:
-    """What is in doubt, or no text, is replaced."""
+    """Converts the start of a file for display. Bytes that cannot be decoded are replaced."""
     if form == "utf-8" and b"\0" not in start:
         whole_lines = start if len(start) < _START_BYTES else start[: start.rfind(b"\n")]
         with suppress(LedgerError):

@@ -24,7 +24,7 @@ from twinledger.ledger.errors import LedgerError
 SOLUTIONS_MAX: Final = 4
 READINGS_MAX: Final = 12
 _ITEMS_MAX: Final = 1_000_000
-"""Where a trial reading ends. Nobody should wait minutes to be asked for a twin's name."""
+"""A trial reading ends after this many items, so that nobody waits minutes for a question."""
 _NAMING: Final = frozenset({"twin", "series", "rename", "column", "relationship", "relate"})
 _OF_ALL_COLUMNS: Final = frozenset({"twin", "zone", "time_format", "decimal"})
 
@@ -35,7 +35,7 @@ class Trial(NamedTuple):
     """The outcome of one reading.
 
     Attributes:
-        questions: What stopped it, or else what would stop the import.
+        questions: The questions that stopped it, or else those that would stop the import.
         first_rows: The table at which it stopped.
         is_read: Whether the reader had no doubts.
         is_table: As in `Inquiry`.
@@ -200,7 +200,7 @@ class _Search:
 def _combinations(
     questions: Sequence[FileQuestion], given: tuple[FileAnswer, ...]
 ) -> Iterator[tuple[FileAnswer, ...]]:
-    """Yields the ways to answer. What an earlier answer touches is left to the next reading."""
+    """Yields each set of answers. A question that depends on one waits for the next reading."""
     if not questions:
         yield given
     elif questions[0].depends_on(given):

@@ -43,7 +43,7 @@ class Remedies:
             known.update(dict.fromkeys(values if len(known) < _VALUES_MAX else ()))
 
     def values(self, cause: str, option: str) -> list[str]:
-        """Returns what was offered."""
+        """Returns the values of an option that were offered for a cause."""
         return [*self._values.get(cause, {}).get(option, ())]
 
     def add(self, refusal: Refusal) -> None:
@@ -61,7 +61,7 @@ class Remedies:
             self.offer(cause, "text", [refusal.column] if "text" in options else [])
 
     def answers(self, counts: Mapping[str, int], kept: int) -> list[FileAnswer]:
-        """Returns the ways past the refusals of some causes, beside which `kept` items are fine."""
+        """Returns answers for refusals, counted by cause. `kept` counts the accepted items."""
         answers: list[FileAnswer] = []
         for about_model in ("rename", "label"):
             options = "gap", "text", "convert", "sum", "time", about_model

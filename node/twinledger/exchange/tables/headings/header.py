@@ -174,12 +174,21 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     heading.header = realigned(heading.header, run, anchor.column)
     _fit_width(heading, run, anchor)
     _check_width(name, heading, run, mapping)
-    below = [
-        it
-        for it in head[header + 1 : first]
-        if it.width > 1 and not (it.is_rule or it.is_types(above.values))
-    ]
     upper = list(takewhile(lambda it: it.width > 1, head[:header][: -HEADING_ROWS_MAX - 1 : -1]))
+    heading.units = _unit_rows(above, upper, head[header + 1 : first], anchor)
+    plain = heading.header
+    if len(heading.header) <= head[header].width or not heading.header[-1]:
+        heading.header = completed_names(heading, upper, above.values, mapping)
+    if heading.header != plain:  # a second row of names is no row of units
+        heading.units = list(filter(above.is_units, heading.units))
+    return heading
+
+
+def _unit_rows(
+    above: Above, upper: Sequence[Shape], lower: Sequence[Shape], anchor: Anchor
+) -> list[Shape]:
+    """Returns the rows above and below the header that may hold units, the likeliest first."""
+    below = [it for it in lower if it.width > 1 and not (it.is_rule or it.is_types(above.values))]
     stated = [it for it in upper if UNIT_HEADER.fullmatch(it.at(0)) and above.covers(it)]
     stated = [it for it in stated if it.filled[2:] or not above.values[1:]]  # else a mere title
     stated += [
@@ -187,14 +196,8 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
         for it in upper[:1]
         if not it.at(anchor.column) and above.is_units(it) and any(text[1:] for text in it.filled)
     ]
-    heading.units = [*filter(above.is_units, below), *stated[:1]]
-    heading.units += [it for it in below if it not in heading.units and not it.has_data]
-    plain = heading.header
-    if len(heading.header) <= head[header].width or not heading.header[-1]:
-        heading.header = completed_names(heading, upper, above.values, mapping)
-    if heading.header != plain:  # a second row of names is no row of units
-        heading.units = list(filter(above.is_units, heading.units))
-    return heading
+    units = [*filter(above.is_units, below), *stated[:1]]
+    return units + [it for it in below if it not in units and not it.has_data]
 
 
 def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: TableMapping) -> None:
@@ -238,17 +241,17 @@ def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:
     row = next(each for each in data if each.width == usual)
     if usual == len(names) + 1 and anchor.form == TIME:
         if not header.names_times(0) and not anchor.column:
-            place = 0  # the times have no name
+            unnamed = 0  # the times have no name
         elif anchor.column and names_time(header.at(anchor.column - 1)):
-            place = 0  # the row numbers have none, as R writes them
+            unnamed = 0  # the row numbers have none, as R writes them
         elif row.forms[anchor.column + 1 :].startswith(TIME_OF_DAY) and not names_time(
             header.at(anchor.column + 1)
         ):
-            place = anchor.column + 1  # one name for the date and the time of day
+            unnamed = anchor.column + 1  # one name for the date and the time of day
         else:
             return
-        if not heading.rows[1:] and (place or anchor.column or "." in "".join(row.texts[1:])):
-            names.insert(place, "")
+        if not heading.rows[1:] and (unnamed or anchor.column or "." in "".join(row.texts[1:])):
+            names.insert(unnamed, "")
             heading.widths = {usual}
     elif 1 < usual < len(names) and len(data) > 1:
         # "Date,Time" above one cell, or "Temp, °C" without quotes, would shift the other names.

@@ -51,22 +51,7 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
     ]
     if not runs:
         return None
-
-    def is_headed(anchor: Anchor, run: list[int]) -> bool:
-        above = rows[max(0, run[0] - HEADING_ROWS_MAX // 2) : run[0]]
-        least = max(2, len(rows[run[0]].filled) - 1)
-        names = [it.at(anchor.column) for it in above if len(it.filled) >= least]
-        if anchor.form == NUMBER:
-            return any(it.names_times() and len(it.filled) >= least for it in above[-2:])
-        return any(Shape((0, [each])).names_times(0) for each in names)
-
-    def weight(anchor: Anchor, run: list[int]) -> tuple[int, int]:
-        cells = sum(1 + rows[i].forms.count(NUMBER) for i in run)
-        factors = (anchor.form != NUMBER) + is_headed(anchor, run)
-        are_settings = rows[run[0]].forms[0] == WORD and (len(run) == 1 or not factors)
-        return (1 if are_settings else cells) * _WEIGHT_OF_TIME**factors, run[0]
-
-    main, heaviest = max(runs, key=lambda each: weight(*each))
+    main, heaviest = max(runs, key=lambda each: _weight(rows, *each))
     usual = rows[heaviest[0]]
     above = (i for i in range(heaviest[0]) if not rows[i].is_date_line)
     header = max((i for i in above if rows[i].names_times(main.column)), default=-1)
@@ -77,12 +62,12 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
         is_alike &= row.forms == usual.forms or not SUMMARY.match(row.label)
         is_alike &= 2 * len(row.filled) > len(usual.filled)
         has_numbers = NUMBER in row.forms
-        if not is_headed(anchor, run) and _is_setting(rows, run, usual.at(main.column)):
+        if not _is_headed(rows, anchor, run) and _is_setting(rows, run, usual.at(main.column)):
             continue
         if anchor.form == NUMBER:
             is_below = run[0] > header and row.width == usual.width
-            is_data = is_alike and (is_below or is_headed(anchor, run))
-        elif is_headed(anchor, run):
+            is_data = is_alike and (is_below or _is_headed(rows, anchor, run))
+        elif _is_headed(rows, anchor, run):
             is_data = (has_numbers and WORD not in row.forms) or (is_alike and run[0] > header)
             is_data |= len(run) > 1 and (has_numbers or is_alike)
         else:
@@ -93,6 +78,24 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
         if is_data or (is_like_data and len(run) >= _RUN_MIN and row.forms[0] != WORD):
             return run[0], anchor
     return heaviest[0], main
+
+
+def _is_headed(rows: Sequence[Shape], anchor: Anchor, run: list[int]) -> bool:
+    """Returns whether a header of times stands just above some rows."""
+    above = rows[max(0, run[0] - HEADING_ROWS_MAX // 2) : run[0]]
+    least = max(2, len(rows[run[0]].filled) - 1)
+    names = [it.at(anchor.column) for it in above if len(it.filled) >= least]
+    if anchor.form == NUMBER:
+        return any(it.names_times() and len(it.filled) >= least for it in above[-2:])
+    return any(Shape((0, [each])).names_times(0) for each in names)
+
+
+def _weight(rows: Sequence[Shape], anchor: Anchor, run: list[int]) -> tuple[int, int]:
+    """Ranks some rows by how much they look like data. Of two equal runs, the later one wins."""
+    cells = sum(1 + rows[i].forms.count(NUMBER) for i in run)
+    factors = (anchor.form != NUMBER) + _is_headed(rows, anchor, run)
+    are_settings = rows[run[0]].forms[0] == WORD and (len(run) == 1 or not factors)
+    return (1 if are_settings else cells) * _WEIGHT_OF_TIME**factors, run[0]
 
 
 def _is_setting(rows: Sequence[Shape], run: list[int], usual_time: str) -> bool:
@@ -132,8 +135,8 @@ class Above:
             if not (is_title and any(self._is_names(rows[i]) for i in covering if i > index)):
                 return self._above_units(index, covering)
         covering = [i for i in covering if rows[i].width >= self._first.width - 1]
-        # Without a word for times, only its place and width tell a header from a title.
-        covering = [i for i in covering if self._is_in_place(i)]
+        # Without a word for times, only its position and width tell a header from a title.
+        covering = [i for i in covering if self._may_be_header(i)]
         worded = [i for i in covering if not rows[i].has_data]
         numbered = [i for i in covering[-1:] if not self._is_broken_time(rows[i])]
         if numbered and (not worded or rows[numbered[0]].names_times(self._anchor.column)):
@@ -159,7 +162,7 @@ class Above:
         """Returns whether a row is mostly units."""
         return row.unit_share(self.values) >= _HALF and not row.is_types(self.values)
 
-    def _is_in_place(self, index: int) -> bool:
+    def _may_be_header(self, index: int) -> bool:
         row, below = self._rows[index], self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
         is_setting = row.at(0).endswith(":") and len(row.filled) == len(("key", "value"))
         if (row.is_comment and row.has_data) or (is_setting and not row.names_times(0)):

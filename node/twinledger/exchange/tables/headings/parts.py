@@ -43,15 +43,15 @@ _BY_COLUMN: Final = (
 def read_parts(
     table: Table, mapping: TableMapping, read: Callable[[Table, TableMapping], Iterator[Record]]
 ) -> Iterator[Record]:
-    """Yields what `read` makes of each part, as --parts says."""
+    """Yields the records of the parts that --parts chooses, each read by `read`."""
     if mapping.parts not in ("join", "apart", "first"):
         detail = f"--parts takes join, apart or first, not {quoted(mapping.parts)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if not isinstance(table, HeadedTable):
         yield from read(table, replace(mapping, parts=None))
         return
-    heading, blocks = table.heading, table.unsorted
-    rows = _Rows(chain.from_iterable(map(rows_of, blocks())))
+    heading = table.heading
+    rows = _Rows(chain.from_iterable(map(rows_of, table.unsorted())))
     options, labels = _Options(table, mapping), dict[str, object]()
     for number in range(1, PARTS_MAX + 1):
         body = Body(heading)
@@ -64,11 +64,7 @@ def read_parts(
                 titles = f", below {quoted(' '.join(part.titles))}" if part.titles else ""
                 yield table.note(f"part {number} begins in line {heading.first_line}{titles}")
             if number > 1 and mapping.start:
-                detail = f"{table.name}, line {heading.first_line}: a further part begins"
-                advice = (
-                    "--start is that of one: add --parts first, and --header-row for a later one"
-                )
-                raise LedgerError(Code.BAD_REQUEST, f"{detail}, and {advice}")
+                raise _start_error(table.name, heading.first_line)
             label = _label(heading, number, labels)
             for record in read(part, options.of(part)):
                 if mapping.parts == "apart" and isinstance(record, SampleRun):
@@ -89,6 +85,12 @@ def read_parts(
         yield from _left_out(table, above, "rows of a further heading")
     detail = f"{table.name} has more than the limit of {PARTS_MAX:,} parts"
     raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+
+def _start_error(name: str, line: int) -> LedgerError:
+    detail = f"{name}, line {line}: a further part begins, and --start is that of one"
+    advice = "add --parts first, and --header-row for a later one"
+    return LedgerError(Code.BAD_REQUEST, f"{detail}: {advice}")
 
 
 def _label(heading: Heading, number: int, labels: dict[str, object]) -> str:

@@ -1,7 +1,7 @@
 """Asks whose times a column has, if values stand between it and the time that was chosen."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby, pairwise
 from operator import sub
@@ -62,8 +62,8 @@ def check_other_times(
     )
     if not others or not between:
         return
-    places = sorted({*times, *others, *between})
-    groups = [[*it] for is_value, it in groupby(places, {*between}.__contains__) if not is_value]
+    ordered = sorted({*times, *others, *between})
+    groups = [[*it] for is_value, it in groupby(ordered, {*between}.__contains__) if not is_value]
     rivals = []
     for group in (it for it in groups if {*it}.isdisjoint(times)):
         left, right = sorted((group[0], times[0]))
@@ -73,39 +73,60 @@ def check_other_times(
             rivals.append(group if is_parts else group[: 1 + (group[0] + 1 in clocks)])
     if all(_agree(table, columns, mapping, times, it) for it in rivals):
         return
-
-    def names(indexes: Collection[int]) -> list[str]:
-        return list(map(table.reference, sorted(indexes)))
-
     tables = sorted([times, *rivals])
     starts = [it[0] for it in tables]
-    kept = others.intersection(values)
-    options = {"ignore": names(others - kept), "time": names(times if kept else ())}
-    label = f"all values are of the time in {table.label(times[0])}"
-    shared = FileAnswer(label, {name: it for name, it in options.items() if it})
     forms = {date_format("date", columns.cells(it)) for it in starts}
     if len(forms) == 1 and can_stack(table, columns, tables):
-        own = {"time": [f"{it}=own" for it in names(starts)]}
-        own |= {"ignore": names(more)} if (more := others.difference(*tables)) else {}
-        apart = [FileAnswer("each value is of the last time before it", own)]
+        answers = [_stacking_answer(table, tables, others)]
     else:
-        apart = [
-            FileAnswer(
-                f"only {table.labels(after)}, at the times before",
-                {
-                    "time": names([*times[:-1], *it] if it[0] in clocks else it),
-                    "column": names(after),
-                },
-            )
-            for it, end in zip(tables, [*starts[1:], len(table.header)], strict=True)
-            if (after := [i for i in between if it[0] < i < end and i in values])
-        ]
+        answers = [*_single_answers(table, tables, times[:-1], clocks, {*values} - others)]
+    answers.insert(len(answers) if alike else 0, _sharing_answer(table, times, others, values))
+    _ask_whose_times(table, starts, rivals[0][0], answers, doubts)
+
+
+def _references(table: Table, indexes: Collection[int]) -> list[str]:
+    return list(map(table.reference, sorted(indexes)))
+
+
+def _sharing_answer(
+    table: Table, times: list[int], others: set[int], values: Collection[int]
+) -> FileAnswer:
+    """Returns the answer that all values have the chosen time, and none of the `others`."""
+    kept = others.intersection(values)
+    options = {"ignore": sorted(others - kept), "time": times if kept else []}
+    label = f"all values are of the time in {table.label(times[0])}"
+    return FileAnswer(label, {name: _references(table, it) for name, it in options.items() if it})
+
+
+def _stacking_answer(table: Table, tables: list[list[int]], others: set[int]) -> FileAnswer:
+    """Returns the answer that imports all tables at once, each with its own times."""
+    options = {"time": [f"{table.reference(it[0])}=own" for it in tables]}
+    if unused := others.difference(*tables):
+        options["ignore"] = _references(table, unused)
+    return FileAnswer("each value is of the last time before it", options)
+
+
+def _single_answers(
+    table: Table, tables: list[list[int]], date: list[int], clocks: list[int], values: set[int]
+) -> Iterator[FileAnswer]:
+    """Yields for each table the answer that imports only it. A time of day borrows the `date`."""
+    ends = [*(it[0] for it in tables[1:]), len(table.header)]
+    for own, end in zip(tables, ends, strict=True):
+        if after := sorted(it for it in values if own[0] < it < end):
+            time = [*date, *own] if own[0] in clocks else own
+            options = {"time": _references(table, time), "column": _references(table, after)}
+            yield FileAnswer(f"only {table.labels(after)}, at the times before", options)
+
+
+def _ask_whose_times(
+    table: Table, starts: list[int], rival: int, answers: list[FileAnswer], doubts: Doubts
+) -> None:
     doubts.add(
         f"each of the columns {table.labels(starts)} may hold the times of the values beside it:"
         " add --time COL=own for each, import one with --time COL and --column COL, or add"
-        f" --ignore {table.label(rivals[0][0])}",
+        f" --ignore {table.label(rival)}",
         "time column ignore",
-        answers=[*apart, shared] if alike else [shared, *apart],
+        answers=answers,
     )
 
 

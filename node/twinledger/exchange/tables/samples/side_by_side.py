@@ -5,8 +5,9 @@ from bisect import bisect
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import groupby, pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import name_in, written
@@ -26,6 +27,17 @@ from twinledger.ledger.errors import Code, LedgerError
 _OF_ONE_TABLE: Final = frozenset(
     {"twin_column", "series", "series_column", "value_column", "quality", "good"}
 )
+_AFTER_TIME: Final = ("series", "value", "unit")
+
+
+class _Values(NamedTuple):
+    """A column of values, with the columns of its times and of its sensors' names."""
+
+    column: int
+    name: str
+    unit: str | None
+    times: Sequence[int]
+    keys: Sequence[int]
 
 
 def stacked(
@@ -44,23 +56,15 @@ def stacked(
     if not own and (mapping.time or mapping.group_by or not dated[1:]):
         return table, mapping
     columns = Columns(table, first, mapping, doubts)
-    starts = own or [it for it in dated if it in columns.free]
-    clocks = columns.mostly(is_clock, (it + 1 for it in starts if it + 1 in columns.free))
-    ends = [it for it in _ends(table, columns, starts, clocks) if it not in own]
-    starts = [it for it in starts if it not in ends]
-    times = [[it, it + 1] if it + 1 in clocks else [it] for it in starts]
-    counters = _counters(table, columns, starts)
-    columns.free = dict.fromkeys(sorted({*columns.free} - {*starts, *clocks, *ends, *counters}))
+    times, left_out = _take_times(table, columns, own, dated)
+    starts = [it[0] for it in times]
     zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
     needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
     side = _side_of_values(table, columns, starts)
     if not own and not _are_alike(table, columns, times):
         _ask_whose_times(table, times, "" if needs_runs else side, doubts)
         return table, mapping
-    shift = side != "before"
-    owners = {
-        it: times[min(max(bisect(starts, it) - shift, 0), len(times) - 1)] for it in columns.free
-    }
+    owners = _times_by_column(columns, times, side)
     groups = [columns.take(each, "--group-by") for each in mapping.group_by]
     wanted = table.find(mapping.value_column or one_series or "?")
     chosen = columns.take_chosen() or ({} if wanted is None else {wanted: ""})
@@ -73,56 +77,76 @@ def stacked(
             return table, mapping
         detail = f"{table.name}: these zones or options need a run for each column of times"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose its values with --column COL")
+    shared = [it for it in groups if side != "before" and it < starts[0]]
+    keys = {it[0]: [i for i in groups if owners[i] == it or i in shared] for it in times}
+    declared = {*columns.typed(), *(names if is_chosen else ())}
+    _check_sensors(table, first, columns, owners, keys, declared, doubts)
     renamed = {table.find(column_in(table, it)[0]) for it in mapping.rename}
-    keys = {
-        it[0]: [i for i in groups if owners[i] == it or (shift and i < starts[0])] for it in times
-    }
-    _check_sensors(
-        table,
-        first,
-        columns,
-        owners,
-        keys,
-        {*columns.typed(), *(names if is_chosen else ())},
-        doubts,
-    )
     columns.check_names({i: it for i, it in names.items() if i not in renamed})
     doubts.stop_if_any()
     sentences = {
         f"each of the columns {{}} has the times of the values {side or 'after'} it": starts,
         "each name in {} has series of its own": groups,
-        "row numbers left out: {}": counters,
-        "ends of intervals left out: {}": ends,
+        **left_out,
     }
     notes = [text.format(table.labels(it)) for text, it in sentences.items() if it]
-    units = {it: table.unit(it) for it in names}
-    header = [table.reference(starts[0]), "series", "value", "unit"]
+    values = [_Values(i, names[i], table.unit(i), it, keys[it[0]]) for i, it in times_of.items()]
+    header = [table.reference(starts[0]), *_AFTER_TIME]
+    long = LongTable.of(table, header, partial(_stack, values), times[0], notes + columns.notes)
+    return long, _long_mapping(table, mapping, header[0], names)
 
-    def block_of(block: Block) -> Block:
-        rows: list[Row] = []
-        for index, name in names.items():
-            texts, series = (
-                _texts(block, owners[index]),
-                _names(block, keys[owners[index][0]], name),
-            )
-            cells = zip(block.lines, texts, series, block.columns[index], strict=True)
-            rows += [
-                (at, (time, label, it, units[index]))
-                for at, time, label, it in cells
-                if time or written(it)
-            ]
-        rows += [(at, [""] * len(header)) for at in {*block.lines} - {at for at, _ in rows}]
-        return Block.of(rows, len(header), block.misfits)._replace(remarks=block.remarks)
+
+def _take_times(
+    table: Table, columns: Columns, own: list[int], dated: list[int]
+) -> tuple[list[list[int]], dict[str, list[int]]]:
+    """Returns each table's columns of times, and the columns to leave out, by their note."""
+    starts = own or [it for it in dated if it in columns.free]
+    clocks = columns.mostly(is_clock, (it + 1 for it in starts if it + 1 in columns.free))
+    ends = [it for it in _ends(table, columns, starts, clocks) if it not in own]
+    starts = [it for it in starts if it not in ends]
+    times = [[it, it + 1] if it + 1 in clocks else [it] for it in starts]
+    counters = _counters(table, columns, starts)
+    columns.free = dict.fromkeys(sorted({*columns.free} - {*starts, *clocks, *ends, *counters}))
+    return times, {"row numbers left out: {}": counters, "ends of intervals left out: {}": ends}
+
+
+def _times_by_column(columns: Columns, times: list[list[int]], side: str) -> dict[int, list[int]]:
+    """Gives each free column the last time before it, or the next if values stand "before"."""
+    starts = [it[0] for it in times]
+    borders = starts[:-1] if side == "before" else starts[1:]
+    return {it: times[bisect(borders, it)] for it in columns.free}
+
+
+def _stack(values: Sequence[_Values], block: Block) -> Block:
+    """Returns a row for each value. A line without any becomes an empty row."""
+    rows: list[Row] = []
+    for each in values:
+        times, series = _texts(block, each.times), _names(block, each.keys, each.name)
+        cells = zip(block.lines, times, series, block.columns[each.column], strict=True)
+        rows += [
+            (line, (time, name, cell, each.unit))
+            for line, time, name, cell in cells
+            if time or written(cell)
+        ]
+    width = 1 + len(_AFTER_TIME)
+    rows += [(line, [""] * width) for line in {*block.lines} - {line for line, _ in rows}]
+    return Block.of(rows, width, block.misfits)._replace(remarks=block.remarks)
+
+
+def _long_mapping(
+    table: Table, mapping: TableMapping, time: str, names: Mapping[int, str]
+) -> TableMapping:
+    """Returns the options for the long table. Those that named a column now name its series."""
 
     def by_series(option: str) -> str:
         column, rest = column_in(table, option)
         index = table.find(column)
         return option if index is None else f"{names.get(index, column)}={rest}".removesuffix("=")
 
-    is_local = any("local" in marks for _, marks in options)
-    return LongTable.of(table, header, block_of, times[0], notes + columns.notes), replace(
+    is_local = any("local" in time_option(table, each)[1] for each in mapping.time)
+    return replace(
         mapping,
-        time=(header[0] + "=local" * is_local,),
+        time=(f"{time}=local" if is_local else time,),
         series_column="series",
         value_column="value",
         column=(),
@@ -151,10 +175,10 @@ def _side_of_values(table: Table, columns: Columns, starts: Sequence[int]) -> st
     headers = {words(table.header[it]) for it in starts}
     if not starts[1:] or len(headers) > 1 or "" in headers:
         return ""
-    places = {bisect(starts, it) for it in columns.free if columns.cells(it)}
-    if places == {*range(len(starts))}:
+    sections = {bisect(starts, it) for it in columns.free if columns.cells(it)}
+    if sections == {*range(len(starts))}:
         return "before"
-    return "after" if places >= {*range(1, len(starts) + 1)} else ""
+    return "after" if sections >= {*range(1, len(starts) + 1)} else ""
 
 
 def _ask_whose_times(
@@ -236,7 +260,7 @@ def _counters(table: Table, columns: Columns, starts: Sequence[int]) -> list[int
 
 
 def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -> bool:
-    """Returns whether numbers follow each time, and the times' headers are built in one way.
+    """Returns whether numbers follow each time, and the times' headers have one pattern.
 
     A column such as "Time of maximum" says nothing about the values after it.
     """

@@ -17,7 +17,7 @@ _ROWS_MAX: Final = 2**21
 
 @dataclass(slots=True)
 class Grid:
-    """What is known of one sheet. Rows count from 1, and columns from 0."""
+    """The layout and cells of one sheet. Rows count from 1, and columns from 0."""
 
     rows: int = 0
     columns: int = 0

@@ -43,11 +43,11 @@ def is_code(number_format: str) -> bool:
 def code_text(digits: str, number_format: str) -> str:
     """Returns a whole number as a format of codes shows it."""
     parts = re.findall(rf"{_LITERAL}|.", number_format)
-    places = [index for index, each in enumerate(parts) if each == "0"]
+    zeros = [index for index, each in enumerate(parts) if each == "0"]
     parts = [each.removeprefix("\\") if each[0] != '"' else each[1:-1] for each in parts]
-    digits = digits.zfill(len(places))
-    surplus = len(digits) - len(places)
-    for index, each in zip(places, (digits[: surplus + 1], *digits[surplus + 1 :]), strict=True):
+    digits = digits.zfill(len(zeros))
+    surplus = len(digits) - len(zeros)
+    for index, each in zip(zeros, (digits[: surplus + 1], *digits[surplus + 1 :]), strict=True):
         parts[index] = each
     return "".join(parts)
 
