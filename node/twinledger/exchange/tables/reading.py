@@ -25,6 +25,7 @@ from twinledger.ledger.errors import Code, LedgerError
 if TYPE_CHECKING:
     import pyarrow as pa
 
+if TYPE_CHECKING:
     from twinledger.exchange.tables import combining, exported, members, registers
     from twinledger.exchange.tables.headings import parts
     from twinledger.exchange.tables.workbooks import sheets
