@@ -128,11 +128,20 @@ _NOT_TURKISH: Final = (
 )
 """Icelandic has ð, þ and ý where Turkish has ğ, ş and ı. Turkish vowels harmonize."""
 _RARE_IN_WEST: Final = (
-    "^è[.]|è[jk]|(?<![glmcsrp])èn(?![ct])"
-    "|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb?k[ay]"
+    "^è[.]|è[jk]|(?<![glmcsrp])èn(?![ct])(?<![zthdv]èn)(?<!toluèn)"
+    "|èn[aiíoáé]|èl[ao]|[nlrua]è$|æ[ei]n?[aeio]?$|[æø]en[aeio]|åb[ko]"
     "|ý(?!st)|^með|reð|eða|aðiv|[a-z]{3}[³¹][^\\W_]|(?<!ir)mã(?![oe])"
+    "|(?<!vir)(?<!oven)(?<!vi)(?<!ban)(?<!can)tù|^èr(?!es?$)|[ou]è[bl]|mèe|mø(e|el[aio]?)$|øeh|[aeo]ïa[rlk]|ï(uj|ov)"
+    "|[bh][uo]ïte|àtv|ståp(?!l)|êli|(j|kr)êt|^æw|[óy]s³|s³ó|vrð|mlað|[ií]ðao"
+    "|ði[aou]|ð[kí]|ðt[iu]|(ij|k|[vky]im|[gt]um|ing)à|àj|[oi]jø|...[kvtjd]æs$|[eit]ná$"
+    "|...[^g]âts?$|.âm$|jâ|ï[iu]|[st]ç$|dît"
 )
 """Possible in the west, but more often č, ć, ř, đ, ł, ă or ı, as in "è. 1" and "toèke"."""
+_ONLY_WESTERN: Final = (
+    "zène|sûre|châss|pâtur|vêt[iu]|[rp]rêt|gêna|uyère|[cp][êè]uti|què$|òxid|àuli|[nr]iør|[rgst]iøs|neær"
+    "|pæis|æolog"
+)
+"""Parts of western words that break the rules of their languages."""
 _UNCERTAIN: Final = "not UTF-8, and its encoding is not certain"
 _SIGN: Final = (
     r"[°º](?=[CFKNSEWO]|[cf]\b)(?<![A-Z]{2}º)(?![A-Z]{3})|°|[µμ](?=[a-zA-ZΩ]{0,4}\b)"
@@ -314,7 +323,8 @@ def _spells(language: _Language, word: str) -> bool:
     if language in _WEST and re.search("[^a-z]{4}|^[^a-z]{3}$", lower):
         return False
     has_letters = _pattern(f"[{language.letters}]+").fullmatch(lower)
-    return bool(has_letters) and not _pattern(language.never).search(lower)
+    is_excepted = language in _WEST and _pattern(_ONLY_WESTERN).search(lower)
+    return bool(has_letters and (is_excepted or not _pattern(language.never).search(lower)))
 
 
 def _lower(text: str) -> str:
