@@ -52,9 +52,10 @@ from twinledger.exchange.tables.times import reader as times
 from twinledger.exchange.tables.times.stated_zones import stated_zone
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
+from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.headers import beyond_name, unit_in
 from twinledger.inputs.numbers import LOGGER, read_number
-from twinledger.inputs.numerals import PREFIXED, numeral_of
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.canonical import Timestamp
@@ -166,7 +167,7 @@ class SampleSource:
     def earlier_readings(self) -> Iterator[SampleFile]:
         """Yields what earlier versions may have recorded, so that their proofs stay of use.
 
-        They took cells literally, and heeded neither titles nor the columns beside the chosen one.
+        They took cells and rows literally, and heeded neither titles nor other columns.
         """
         if isinstance(self._plain, SampleFile):
             yield self._plain
@@ -187,6 +188,7 @@ class SampleSource:
                     mapping = replace(mapping, zone="UTC")
                 if is_literal:
                     table.blocks = partial(_literal, table.blocks)
+                    table.keeps_totals = True
                 if has_one_time and not mapping.time:
                     columns = SampleReader(
                         table, mapping, None, self.series or "value"
@@ -202,7 +204,7 @@ class SampleSource:
             raise LedgerError(Code.BAD_REQUEST, "no earlier version read this column")
         how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
         how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
-        how += ["cells are literal"] * is_literal
+        how += ["cells are literal, and each row with a time counts"] * is_literal
         how += [f"the column {argument(each)} is ignored" for each in mapping.ignore]
         how += [f"the time is in {argument(each)}" for each in mapping.time]
         samples.notes.insert(0, ", ".join(how))
@@ -294,14 +296,19 @@ class SampleSource:
 
 def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
     for block in blocks():
-        yield block._replace(columns=[[*map(_literal_cell, it)] for it in block.columns])
+        width = len(block.columns)
+        rows = [*map(block.row, range(len(block.lines)))]
+        rows += (
+            (line, cells)
+            for (line, cells), _ in block.remarks
+            if len(cells) == width and any(map(looks_like_time, map(written, cells)))
+        )
+        rows = [(line, [*map(_literal_cell, cells)]) for line, cells in sorted(rows)]
+        yield Block.of(rows, width, block.misfits)
 
 
 def _literal_cell(cell: object) -> object:
-    if isinstance(cell, Unwrapped):
-        return cell.literal
-    is_prefixed = isinstance(cell, str) and PREFIXED.fullmatch(cell.strip())
-    return f'"{written(cell)}"' if is_prefixed else cell  # $5 was a text, as it is in JSON's quotes
+    return cell.literal if isinstance(cell, Unwrapped) else cell
 
 
 def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
@@ -316,6 +323,11 @@ def _unasked(mapping: TableMapping, error: LedgerError) -> TableMapping:
     options = mapping.given()
     for question in questions_of(error):
         for answer in question.answers:
+            if [*answer.options] == ["group_by"]:  # a column of units
+                options = answer._replace(options={"ignore": answer.options["group_by"]}).added_to(
+                    options
+                )
+                break
             is_one_time = [*answer.options] == ["time"] and not TableMapping.of(
                 answer.options
             ).time[1:]
@@ -403,7 +415,10 @@ def _reader(table: Table, mapping: TableMapping, series: str) -> SampleReader:
         # A series called "hour" or "unit" means that column, and not the one beside it.
         hours = [i for i in layout.times[1:] if not (mapping.time or _without_hours(table, [i]))]
         taken = (*hours, *layout.units.values())
-        if series and (named := [i for i in taken if folded(table.header[i]) == folded(series)]):
+        named = [i for i in taken if folded(table.header[i]) == folded(series)]
+        if not named and len(layout.values) > 1:
+            named = [i for i in layout.values if i == table.find_below(series)]
+        if series and named:
             mapping = replace(mapping, column=(table.reference(named[0]),))
             reader = SampleReader(table, mapping, None, series)
     return reader

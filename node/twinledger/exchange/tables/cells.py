@@ -7,7 +7,7 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import Any, Final
 
-from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.numerals import PREFIXED, numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import BOOLEANS, is_json, json_value
 from twinledger.ledger import json_form
@@ -55,6 +55,12 @@ class Unwrapped(str):
 def is_marked_as_text(cell: object) -> bool:
     """Returns whether a cell was written like ="0071" or '0071."""
     return isinstance(cell, Unwrapped) and cell.literal.lstrip().startswith(("=", "'"))
+
+
+def is_loose_number(text: str) -> bool:
+    """Returns whether a number is spelled so that it may be a text: $5, + 20.5 or 450  ml."""
+    text = text if text.isascii() else re.sub(r"\s", " ", text).replace("\u2212", "-")
+    return bool(("  " in text or PREFIXED.fullmatch(text)) and numeral_of(text))
 
 
 def kind_of(cell: object) -> Kind:

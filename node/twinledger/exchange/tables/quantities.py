@@ -9,10 +9,11 @@ from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
 from twinledger.exchange.questions import Doubts, FileAnswer
-from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry
+from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry, advising
 from twinledger.exchange.tables.cells import Kind, kind_of, written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, first_block, folded, quoted
+from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import Code, LedgerError
 
 _QUANTITY: Final = re.compile(
@@ -21,7 +22,7 @@ _QUANTITY: Final = re.compile(
 )
 _OF_PARTS_LISTS: Final = re.compile(
     r"qn?t[yé]|[qc]u?anti|pcs|pieces|menge|stück|stk|ilość|množství|数量|\b(has ?)?part|component"
-    r"|assembl|\bbom\b|parent|material|arti[ck]|\bitem|teil|baugruppe|komponente|onderdeel"
+    r"|assembl|\bbom\b|material|arti[ck]|\bitem|teil|baugruppe|komponente|onderdeel"
 )
 _UNIT: Final = re.compile(r".*\b(b?uom|u/?m|un|unit( of measure)?|unité|unidad|b?me|\w*einheit)\.?")
 _MEASURES: Final = frozenset({"mm", "cm", "m", "g", "kg", "ml", "l", "ft", "lb", "pcs", "ea"})
@@ -61,9 +62,9 @@ class Quantities:
             raise LedgerError(Code.BAD_REQUEST, detail)
         self._columns = {names[each]: each for each in columns}
         words = map(folded, (*table.header, *(name for name, _ in relations)))
-        is_parts_list = any(map(_OF_PARTS_LISTS.search, words))
+        self._is_parts_list = any(map(_OF_PARTS_LISTS.search, words))
         # Any other register repeats a twin's row only to name a further target.
-        self._targets = [] if is_parts_list else [each for _, each in relations]
+        self._targets = [] if self._is_parts_list else [each for _, each in relations]
 
     def settled(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
         """Returns the records that `read` yields. With --sum, each has the total of its rows."""
@@ -74,14 +75,19 @@ class Quantities:
     def _watched(self, records: Iterator[Record]) -> Iterator[Record]:
         """Asks about equal quantities. Different ones are a conflict, so they cannot vanish."""
         lines: dict[tuple[_Key, float, str], int] = {}
-        targets_in = self._cells_by_line(self._targets)
+        targets_in, note = self._cells_by_line(self._targets), ""
         for record in records:
             for key, value, line in self._in(record, len(lines)):
                 is_number = type(value) in (int, float) and value
                 row = key, value, targets_in(line)
                 if is_number and (first := lines.setdefault(row, line)) != line:
-                    self._ask(key, first, line)
+                    if self._is_parts_list or isinstance(record, RelationshipEntry):
+                        self._ask(key, first, line)
+                    label = self._table.label(self._columns[key[1]])
+                    note = f"a repeated row counts once; --sum {label} adds such rows up"
             yield record
+        if note:
+            yield self._table.note(advising(note, "sum", weight=Weight.NOTE))
 
     def _cells_by_line(self, columns: Sequence[int]) -> Callable[[int], str]:
         """Returns a function that gives some cells of a row as one text."""

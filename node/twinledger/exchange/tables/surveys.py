@@ -42,6 +42,7 @@ class Subject(NamedTuple):
         is_quantity: Whether it has a unit, so that 007 is a number.
         is_state: Whether its header speaks of flags or states, among which 1 may be a text.
         unit: The unit that --convert names.
+        takes_loose: Whether cells such as $5 are numbers even without plain ones among them.
     """
 
     name: str
@@ -49,6 +50,7 @@ class Subject(NamedTuple):
     is_quantity: bool = False
     is_state: bool = False
     unit: str = ""
+    takes_loose: bool = False
 
     @property
     def label(self) -> str:
@@ -67,6 +69,8 @@ class Survey:
     """An example for each mark that may separate thousands or decimals."""
     units: dict[str, tuple[int, str]] = field(default_factory=dict)
     with_unit: int = 0
+    loose: int = 0
+    """How many of its numbers are like $5 or + 20.5."""
     has_long_code: bool = False
     begins_as_text: bool = False
     spellings: set[str] = field(default_factory=set)
@@ -93,6 +97,8 @@ class TypeRules:
         self._mark, self._strips_units = mark, strips_units
         self.padded: dict[str, None] = {}
         """The subjects whose first zeros are taken for padding."""
+        self.loose: dict[str, None] = {}
+        """The subjects that stay texts although their cells could be numbers."""
 
     def add_numeral(self, survey: Survey, numeral: Numeral, example: tuple[int, str]) -> None:
         """Adds a number to a survey, with its line and cell."""
@@ -149,6 +155,9 @@ class TypeRules:
 
     def _is_meant_as_text(self, subject: Subject, survey: Survey) -> bool:
         """Some programs wrap every cell, so ="73.9" is a number. But ="0071" is a code."""
+        if self._is_loose(subject, survey):
+            self.loose[subject.label] = None
+            return True
         code = survey.likely_code
         is_code = bool(code and is_marked_as_text(code[1])) and not subject.is_quantity
         if (
@@ -159,15 +168,22 @@ class TypeRules:
             return True
         if self._style is Style.SAMPLES and _is_serial(subject, survey):
             return True
-        # A property has no place for the currency of $5, and `twin record` takes it as a text.
-        has_prefix = not self._strips_units and any(
-            PREFIXED.fullmatch(cell.strip()) for _, cell in survey.units.values()
-        )
         if self._style is Style.REGISTER:
-            return is_code or has_prefix
-        if self._style is Style.EXACT and has_prefix:
-            return survey.with_unit == survey.counts[Kind.NUMBER]
+            # A property has no place for the currency of $5.
+            has_prefix = any(PREFIXED.fullmatch(it.strip()) for _, it in survey.units.values())
+            return is_code or (has_prefix and not self._strips_units)
         return is_code and survey.begins_as_text and not survey.decimal_marks
+
+    def _is_loose(self, subject: Subject, survey: Survey) -> bool:
+        """Ledgers hold such cells as texts, and a file that grows must agree with them."""
+        if not survey.loose or subject.takes_loose:
+            return False
+        plain = survey.counts[Kind.NUMBER] - survey.loose
+        others = survey.loose + survey.counts[Kind.WORD]
+        if self._style is Style.REGISTER:
+            return others > plain
+        has_units = survey.with_unit == survey.counts[Kind.NUMBER] and not self._strips_units
+        return not plain or (has_units and others >= plain)
 
     def check_codes(self, subject: Subject, survey: Survey) -> None:
         """Adds a doubt if a number may be a code, such as 0071."""

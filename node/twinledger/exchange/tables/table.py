@@ -80,6 +80,8 @@ class Table:
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
         has_added_column: Whether its last column holds times that are no cells of the file.
+        below_header: All rows of its heading below the names, such as units and types.
+        keeps_totals: Whether a row with a time is a sample even if it sums up others.
     """
 
     name: str
@@ -94,6 +96,8 @@ class Table:
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
     has_added_column: bool = False
+    below_header: Sequence[Sequence[Any]] = ()
+    keeps_totals: bool = False
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.
@@ -111,7 +115,18 @@ class Table:
         if matches:
             return matches[0]
         is_number = wanted.isascii() and wanted.isdecimal() and len(wanted) <= len(str(COLUMNS_MAX))
-        return int(wanted) - 1 if is_number and 0 < int(wanted) <= len(self.header) else None
+        if not is_number:
+            return self.find_below(wanted)
+        return int(wanted) - 1 if 0 < int(wanted) <= len(self.header) else None
+
+    def find_below(self, wanted: str) -> int | None:
+        """Returns the only column with this unit or type, by which older commands may call it."""
+        for row in self.below_header:
+            cells = enumerate(map(str, row[: len(self.header)]))
+            matches = [i for i, each in cells if each and folded(each) == folded(wanted)]
+            if len(matches) == 1:
+                return matches[0]
+        return None
 
     def index(self, wanted: str, option: str) -> int:
         """Returns what `find` does, or raises BAD_REQUEST with the columns that there are."""

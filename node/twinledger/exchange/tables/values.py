@@ -18,6 +18,7 @@ from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
     Kind,
+    is_loose_number,
     is_marked_as_text,
     kind_of,
     written,
@@ -318,6 +319,11 @@ class ValueReader:
         if padded := listed(self._rules.padded):
             note = f"read as numbers without their first zeros, which --text keeps: {padded}"
             self.notes.append(advising(note, "text", weight=Weight.NOTE))
+        if self._rules.loose:
+            labels = listed(self._rules.loose)
+            how = f"--number reads {labels}" if labels else "--strip-units reads them"
+            note = f"cells such as $5 or + 20.5 stay texts; {how} as numbers"
+            self.notes.append(advising(note, "number strip_units", weight=Weight.NOTE))
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
         has_units = any(each.units for key, each in surveys.items() if kinds[key] is Kind.WORD)
         if texts and (self._style is Style.SAMPLES or has_units):
@@ -346,6 +352,7 @@ class ValueReader:
             survey.counts[kind_of(text if isinstance(cell, str) else cell)] += count
             if isinstance(cell, str) and (numeral := numeral_of(text)):
                 survey.with_unit += count if numeral.unit else 0
+                survey.loose += count * is_loose_number(text)
                 self._rules.add_numeral(survey, numeral, (line_of[cell], cell))
 
     def _representative(self, cells: Sequence[Any]) -> list[Any]:

@@ -22,12 +22,22 @@ TIMES_US = [parse_time(each)[0] for each in DAYS]
         ("time;v\n{};'26\n{};a_x000A_b\n", ["'26", "a_x000A_b"]),
         ('time,v\n{},="01"\n{},="02"\n', ['="01"', '="02"']),
         ("time;v\n{};$5\n{};+ 6\n", ["$5", "+ 6"]),
+        ("time,a,b\nTS,mm,V\n{},5,1\n{},8,2\n", [1, 2]),
+        ("time,v,unit\n{},1,W\n{},2,kW\n", [1, 2]),
+        ("n,time,v\n,{},1\n# checked,{},2\n", [1, 2]),
         ("time;v\n{};Èas\n{};b\n", ["Èas", "b"]),
     ],
 )
 def test_the_reading_of_an_earlier_release_is_still_found(text, values):
     source = SampleSource("a", text.format(*DAYS).encode("cp1252"), series="v")
     assert (TIMES_US, values) in [(it.times_us, it.values) for it in source.earlier_readings()]
+
+
+def test_a_total_that_was_recorded_as_a_sample_is_still_found():
+    rows = "".join(f"{DAYS[0]} 08:0{i};2\n" for i in range(6))
+    source = SampleSource("a", f"time;v\n{rows}{DAYS[0]};12\n".encode())
+    assert source.usual().values == [2] * 6
+    assert [2] * 6 + [12] in [it.values for it in source.earlier_readings()]
 
 
 def test_an_earlier_reading_says_what_it_passes_over():

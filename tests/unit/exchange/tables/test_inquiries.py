@@ -189,7 +189,7 @@ def test_serial_numbers_in_titles_keep_series_apart():
 def test_only_a_parts_list_is_asked_about_a_row_that_repeats_for_another_target(reader):
     options = {"id": "1", "relate": "in=r"}
     assert solved(reader("id,count,r\na,2,x\na,2,y\n"), options) == [{}]
-    for text in ("part,count,r\na,2,x\na,2,y\n", "id,count,r\na,2,x\na,2,x\n"):
+    for text in ("part,count,r\na,2,x\na,2,y\n", "part,count,r\na,2,x\na,2,x\n"):
         assert solved(reader(text), options)[0] == {"sum": ("count",)}
 
 

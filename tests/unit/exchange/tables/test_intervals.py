@@ -94,7 +94,7 @@ def test_numbered_sensors_are_no_intervals(tmp_path):
 
     assert series("String ") == series("H", "2026-03-14 08:00") == 24
     with refused(Code.FILE_AMBIGUOUS, "--intervals"):
-        series("V")
+        series("")
     assert (series("V", intervals="none"), series("V", intervals="end")) == (24, 1)
 
 

@@ -7,18 +7,18 @@ from tests.support.ledger.refusals import refused
 from twinledger.exchange.tables.text import delimited
 from twinledger.ledger.errors import Code
 
-T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"
+T1, T2, T3 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z", "2026-03-01T09:00:00Z"
 
 
 @pytest.mark.parametrize("header", ["room", "helyiség"])
 @pytest.mark.parametrize("options", [{}, {"column": "heat"}, {"value_column": 3, "series": "heat"}])
 def test_choosing_a_column_does_not_mix_its_sensors(tmp_path, monkeypatch, header, options):
     monkeypatch.setattr(delimited, "_BLOCK_CHARACTERS", 1)
-    text = f"time,{header},heat\n{T1},office,21.5\n{T2},freezer,-18.5\n"
+    text = f"time,{header},heat\n{T1},office,21.5\n{T2},freezer,-18.5\n{T3},office,21.6\n"
     with refused(Code.FILE_AMBIGUOUS, "--group-by"):
         read(tmp_path, text, twin="p", **options)
     assert read(tmp_path, text, twin="p", group_by=header, **options).series == {
-        "p office/heat": [(T1, 21.5)],
+        "p office/heat": [(T1, 21.5), (T3, 21.6)],
         "p freezer/heat": [(T2, -18.5)],
     }
 
@@ -72,13 +72,13 @@ def forty(header, labels, jump):
         ("Kühlschrank", [1, 2] * 20, -38),
         ("weather_station", ["Oslo"] * 20 + ["Rome"] * 20, 0),
         ("sensor", ["NA", "EU"] * 20, 0),
-        ("depth", ["10 cm", "50 cm"] * 20, 0),
+        ("depth", ["10 cm", "50 cm"] * 20, 9),
         ("node", [0, 1] * 20, 0),
         ("meter", [10023451] * 20 + [10023452] * 20, 0),
         ("product", ["diesel", "petrol"] * 20, 9),
-        ("Thema", ["Dach", "Flur", "Flur", "Dach", "Flur"] * 8, 0),
-        ("wing", ["N", "S"] * 20, 0),
-        ("wo", ["Büro"] * 20 + ["Truhe"] * 20, -38),
+        ("Thema", ["Dach", "Flur", "Flur", "Dach", "Flur"] * 8, 9),
+        ("wing", ["N", "S"] * 20, 9),
+        ("location", ["Büro"] * 20 + ["Truhe"] * 20, -38),
     ],
 )
 def test_sensors_at_different_times_are_noticed(tmp_path, header, labels, jump):
@@ -97,6 +97,20 @@ def test_sensors_at_different_times_are_noticed(tmp_path, header, labels, jump):
 )
 def test_the_context_of_one_sensor_needs_no_option(tmp_path, header, labels, jump):
     assert len(read(tmp_path, forty(header, labels, jump), twin="p").series["p temp"]) == 40
+
+
+@pytest.mark.parametrize(
+    "labels", [["N", "S"] * 20, ["Büro"] * 20 + ["Truhe"] * 20], ids=["turns", "runs"]
+)
+def test_unexplained_labels_are_asked_about_if_no_values_are_chosen(tmp_path, labels):
+    with refused(Code.FILE_AMBIGUOUS, "--group-by wo"):
+        read(tmp_path, forty("wo", labels, -38 * (labels[0] == labels[1])), twin="p")
+
+
+def test_times_that_begin_again_with_a_label_show_a_second_sensor(tmp_path):
+    rows = (f"2026-03-01T08:0{n}Z,{'ab'[n % 2]},20\n" for n in (0, 2, 4, 1, 3, 5))
+    with refused(Code.FILE_AMBIGUOUS, "--group-by wo"):
+        read(tmp_path, f"time,wo,temp\n{''.join(rows)}", twin="p", column="temp")
 
 
 def test_a_row_that_names_no_sensor_is_refused(tmp_path):

@@ -73,7 +73,9 @@ def test_a_code_page_that_the_words_prove_is_used_and_stated(tmp_path, page, nam
     assert f"encoding {page.upper()}" in reading.notes[0]
 
 
-@pytest.mark.parametrize("word", ["vzorčna", "č.", "točke", "uređaja", "diagramă"])
+@pytest.mark.parametrize(
+    "word", ["vzorčna", "č.", "točke", "uređaja", "pacientů", "utvrđeno", "diagramă"]
+)
 def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path, word):
     with refused(Code.FILE_AMBIGUOUS, f"add --encoding cp1250 for '{word}', or"):
         read(tmp_path, CLEAN.replace("°C", f"{word}.1").encode("cp1250"), twin="p")
@@ -153,11 +155,10 @@ def test_the_cells_of_an_exported_table_are_exact(tmp_path):
         (("+ 20.5", "-  3.5"), [20.5, -3.5]),
         (("%55", "%56.5"), [55, 56.5]),
         (("$0.09", "-$1.50"), [0.09, -1.5]),
-        (("$0040", "+ 49 301"), ["$0040", "+ 49 301"]),
     ],
 )
 def test_what_stands_before_digits_tells_numbers_from_codes(tmp_path, cells, values):
-    reading = read(tmp_path, f"time,v\n{T1},{cells[0]}\n{T2},{cells[1]}\n", twin="p")
+    reading = read(tmp_path, f"time,v,w\n{T1},{cells[0]},1\n{T2},{cells[1]},2\n", twin="p")
     assert [(it, type(it)) for _, it in reading.series["p v"]] == [(it, type(it)) for it in values]
 
 

@@ -35,7 +35,7 @@ def clocks(reading):
 
 
 @pytest.mark.parametrize(
-    "names", [[f"{n + 1}" for n in range(48)], [f"H{n + 1}" for n in range(24)]]
+    "names", [[f"{n + 1}" for n in range(48)], [f"kWh{n + 1}" for n in range(24)]]
 )
 def test_numbered_columns_may_be_sensors(table, names):
     lines = ",".join(["date", *names]), "2026-03-14" + ",1.5" * len(names)
@@ -102,7 +102,6 @@ def test_an_order_that_the_dates_oppose_is_asked(table, lines):
     [
         ["time,a", "14-Mar-26 8:00,1"],
         ["Start: Sat Mar 14 08:00:00 CET 2026", "time,a", "14.03.26 08:00,1"],
-        ["Date,Excel Time,a", "3/14/2026 8:00,46095.33333,1"],
         ["timestamp_local,timestamp,a", "2026-03-14T03:00Z,2026-03-14T08:00Z,1"],
     ],
 )

@@ -146,7 +146,7 @@ def test_html_and_xml_that_portals_call_xls_are_read(tmp_path):
 
 
 def test_the_only_sheet_with_data_needs_no_option(tmp_path):
-    data = [["time", "a\u200b"], [T1, "'1.5"], [T1.replace("50", "55"), 2]]
+    data = [["time\u200b", "a"], [T1, "'1.5"], [T1.replace("50", "55"), 2]]
     others = {"Device": [["Serial", 71], ["Started", T1]], "Events": [["time", "b"], [T1, "on"]]}
     reading = read(tmp_path, xlsx(**others, Log=data), twin="p")
     assert (list(reading.series), reading.values) == (["p a"], [1.5, 2])

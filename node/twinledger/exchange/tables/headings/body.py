@@ -68,6 +68,7 @@ def headed_table(
         remarks,
         heading=heading,
         unsorted=blocks,
+        below_header=[each.row[1] for each in heading.rows[1:]],
     )
     table.titles = [" ".join(each.filled) for each in heading.titles]
     for upper, lower in pairwise(heading.titles):  # a small table of settings

@@ -2,12 +2,14 @@
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import repeat
 from statistics import median
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.table import Block
+from twinledger.inputs.dates import ORDERS, parse_date_and_clock
 from twinledger.inputs.numerals import numeral_of
 
 _TIMES_KEPT: Final = 100_000
@@ -118,6 +120,15 @@ class LabelSurvey:
                 return True
         return False
 
+    def restarts(self, column: int) -> bool:
+        """Returns whether the times turn back wherever a label changes, as in joined files."""
+        place = self._columns.index(column)
+        directions: dict[bool, set[bool | None]] = {False: set(), True: set()}
+        for a, b in self._steps:
+            directions[a.labels[place] != b.labels[place]].add(_rises(a.time, b.time))
+        within, across = (it - {None} for it in directions.values())
+        return bool(within and across) and within.isdisjoint(across)
+
     def independent(self, columns: list[int]) -> list[int]:
         """Drops the columns that the ones before them determine, as an id does a name."""
         chosen, count, groups = [], 0, [0] * len(self._labels)
@@ -160,6 +171,21 @@ def takes_turns(steps: Sequence[tuple[Hashable, Hashable]]) -> bool:
     """Returns whether each label is mostly followed by one other, for two rounds or more."""
     usual = {a: count for (a, b), count in Counter(steps).most_common()[::-1] if a != b}
     return 5 * sum(usual.values()) >= 4 * len(steps) and 0 < 2 * len(usual) <= len(steps) + 1
+
+
+def _rises(*times: _Cells) -> bool | None:
+    """Returns whether the second time is the later one; None if that is open."""
+    first, second = (" ".join(map(written, it))[:100] for it in times)
+    if first == second:
+        return None
+    if first.isdecimal() and second.isdecimal():
+        return int(first) < int(second)
+    results = set()
+    for order in ORDERS:
+        with suppress(ValueError):
+            a, b = (parse_date_and_clock(it, order).clock_us for it in (first, second))
+            results.add(a < b)
+    return results.pop() if len(results) == 1 else None
 
 
 def _number(cell: object) -> float | None:

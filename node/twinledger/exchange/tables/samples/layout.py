@@ -219,7 +219,16 @@ def _take_sensors(
     values = sorted({*columns.free, *chosen} - {*columns.mostly(_is_time, columns.free)})
     keys = [each for each in (layout.twin, layout.series, *layout.groups) if each is not None]
     declared = {*columns.typed(), *chosen, *(values if "*" in mapping.text and not chosen else ())}
-    search = SensorSearch(table, columns, values, is_chosen=is_chosen or bool(layout.groups))
+    # A column called "value" does not say of what, so a series' name is no choice of it.
+    is_named = one_series and all(folded(table.header[it]) != "value" for it in chosen)
+    is_given = mapping.column or (mapping.value_column and mapping.series)
+    search = SensorSearch(
+        table,
+        columns,
+        values,
+        is_chosen=is_chosen or bool(layout.groups),
+        trusts_choice=bool(is_given or is_named or layout.series is not None),
+    )
     sensors = search.find(first, layout.times, keys, declared)
     has_twin = mapping.twin or layout.twin is not None
     if sensors.columns and (is_chosen or not (sensors.is_certain and has_twin)):

@@ -8,6 +8,7 @@ from operator import sub
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
@@ -19,6 +20,7 @@ from twinledger.exchange.tables.times.time_numbers import PLAIN_NUMBER, date_for
 from twinledger.exchange.tables.times.time_parts import clock_of
 from twinledger.exchange.tables.times.zones import Zone
 from twinledger.inputs.dates import clock_in, looks_like_time
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
@@ -29,6 +31,11 @@ _OF_EVENT: Final = lazy_pattern(
     r"|max\w*|min\w*|peak|gust|hi|high|lo|low|sun\w*|moon\w*|of(?! day))\b"
 )
 """Matches the header of a time that is itself a value."""
+_OTHER_CLOCK: Final = lazy_pattern(
+    r"\b(server|host|pc|system|gateway|device|logger|rtc|plc|gps|ntp|local|solar|sent"
+    r"|(receiv|creat|updat|upload|ingest|insert|arriv)\w*)\b"
+)
+"""Matches the header of a second clock for the same row, which need not agree with the first."""
 
 
 def check_other_times(
@@ -48,6 +55,7 @@ def check_other_times(
     if not mapping.time:
         alike = _like_times(table, columns, times, rest - columns.typed())
         rising = [it for it in sorted(rest - columns.typed() - alike) if _rises(table, columns, it)]
+        rising = [it for it in rising if not _is_other_clock(table, columns, mapping, times, it)]
         numbers = columns.mostly(numeral_of, (it for it in rest if rising and it > max(times)))
         alike.update(it for it in rising if min(numbers, default=it) < it < max(values, default=0))
         for index in sorted({*rising} - alike - spare):
@@ -177,6 +185,17 @@ def _contradicts(
     pairs = zip(*(it.read(first).times_us for it in readers), strict=True)
     far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
     return 2 * sum(far) > len(far) and not readers[0].has_local_times
+
+
+def _is_other_clock(
+    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
+) -> bool:
+    """Returns whether a header names a second clock, and adds a note if that disagrees."""
+    is_other = bool(_OTHER_CLOCK.search(words(table.header[index])))
+    if is_other and _contradicts(table, columns, mapping, times, index):
+        note = f"{table.label(index)} has other times; --time takes them instead"
+        columns.notes.append(advising(note, "time", weight=Weight.NOTE))
+    return is_other
 
 
 def _ask_which_is_right(table: Table, times: list[int], index: int, doubts: Doubts) -> None:

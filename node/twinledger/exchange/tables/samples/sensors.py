@@ -1,7 +1,8 @@
 """Tells the columns that say whose reading a row is from those that hold states or remarks.
 
 Taking a sensor's name for a state would mix several sensors in one series. So the whole table is
-surveyed, and whatever it does not prove is asked.
+surveyed, and what it does not prove is asked. A mere possibility gets only a note if the column has
+numbers or the values are chosen, because running jobs rely on such tables to load.
 """
 
 from collections import Counter, defaultdict
@@ -11,6 +12,7 @@ from itertools import pairwise
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.headings.shapes import DIGITS, EMPTY, NUMBER, WORD, form_of
 from twinledger.exchange.tables.mapping import TableMapping
@@ -22,6 +24,7 @@ from twinledger.exchange.tables.samples.labels import (
 from twinledger.exchange.tables.table import Block, Table
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.digits import SAMPLE_CODE
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_label
 from twinledger.inputs.numerals import CURRENCIES, numeral_of
 from twinledger.inputs.unit_names import read_unit
@@ -54,6 +57,15 @@ _NUMBERING: Final = lazy_pattern(
     r"|mpan|mprn?|nmi"
 )
 """Numbers below these are names. Those below "room" or "depth" may be readings."""
+_DEVICE: Final = lazy_pattern(
+    r"meter|zahler|node|logger|probe|station|site|port|slave|address|serial"
+)
+_CONDITION: Final = lazy_pattern(rf"(.* )?(phase|source)|(?!(.* )?{_SENSOR} ?{_ID}$).* (id|name)")
+"""These may as well say what one machine is doing, as "job id" does."""
+_WHEREABOUTS: Final = lazy_pattern(r"(.* )?(location|zone|area|region|city|country|line)")
+"""These may as well say where one sensor is."""
+_VERDICT: Final = lazy_pattern(r"status|state|mode\b|alarm|result|zustand")
+_ROW_ID: Final = lazy_pattern(r"((row|record|entry|sample|reading|measurement|log) )?id")
 STATE: Final = lazy_pattern(
     r"\b(\w*(status|state|flags?|zustand|modus)|etat|estado|mode|alarms?|alert|events?|errors?|fault"
     r"|warning|msg|message|comments?|remarks?|notes?|bemerkung|kommentar|dir|direction|weather|trend"
@@ -72,6 +84,7 @@ _PLACE: Final = lazy_pattern(
 )
 _COMPASS: Final = lazy_pattern(r"[NSEWO]{1,3}")
 _READINGS_MAX: Final = 4
+_TURNS_MIN: Final = 5
 _ROWS_MIN: Final = 20
 """Fewer rows show no pattern."""
 
@@ -117,6 +130,8 @@ class _Role(Enum):
     LIKELY = auto()
     """Only its header says so."""
     POSSIBLE = auto()
+    UNPROVEN = auto()
+    """It could name sensors, but nothing in the table shows several."""
     LAST_RESORT = auto()
     """It looks like a state, but tells rows of one time apart."""
 
@@ -125,9 +140,19 @@ class SensorSearch:
     """Looks among a table's columns of values for those that name sensors."""
 
     def __init__(
-        self, table: Table, columns: Columns, values: list[int], *, is_chosen: bool
+        self,
+        table: Table,
+        columns: Columns,
+        values: list[int],
+        *,
+        is_chosen: bool,
+        trusts_choice: bool,
     ) -> None:
-        """With `is_chosen`, the series have their names, so only a column that changes matters."""
+        """With `is_chosen`, the series have their names, so only a column that changes matters.
+
+        With `trusts_choice`, texts beside the values need evidence for a question, as numbers do.
+        """
+        self._trusts_choice = trusts_choice
         self._table, self._columns = table, columns
         self._headers = headers = {
             it: words(table.header[it]) for it in values if columns.cells(it)
@@ -173,12 +198,20 @@ class SensorSearch:
         survey = LabelSurvey(self._table.blocks(), sorted(candidates), times, keys, readings)
         roles: defaultdict[_Role, list[int]] = defaultdict(list)
         for index in sorted(candidates, key=lambda it: (not self._is_quantity(it), it)):
-            roles[self._role(survey, index)].append(index)
+            role = self._role(survey, index)
+            if role in (_Role.LIKELY, _Role.POSSIBLE) and not self._is_evident(survey, index):
+                role = _Role.UNPROVEN
+            roles[role].append(index)
         named = roles[_Role.SENSOR] + roles[_Role.LIKELY]
         if telling:  # no further column is needed to tell the rows of one time apart
             others = [it for it in roles[_Role.POSSIBLE] if not survey.shares_times(it)]
             roles[_Role.POSSIBLE] = [it for it in (*telling, *others) if it not in named]
         chosen = survey.independent(named + roles[_Role.POSSIBLE]) or roles[_Role.LAST_RESORT][:1]
+        if roles[_Role.UNPROVEN] and not chosen:
+            label = self._table.label(roles[_Role.UNPROVEN][0])
+            note = f"all rows are read as of one sensor; if {label} names several, import with"
+            note += f" --group-by {label}"
+            self._columns.notes.append(advising(note, "group_by", weight=Weight.NOTE))
         return Sensors(
             sorted(chosen, key=lambda it: (self._is_quantity(it), it)),
             is_certain=bool(roles[_Role.SENSOR]) and {*chosen} <= {*named},
@@ -236,7 +269,7 @@ class SensorSearch:
                 return _Role.POSSIBLE  # the next file may have another
             is_name = is_label or SAMPLE_CODE.fullmatch(max(counts, default=""))
             return _Role.ONE_NAME if is_named and is_name and len(counts) == 1 else _Role.VALUE
-        is_row_id = header == "id" and len(counts) == counts.total()
+        is_row_id = _ROW_ID.fullmatch(header) and len(counts) == counts.total()
         is_restless = is_state and 3 * survey.changes[index] > survey.rows >= _ROWS_MIN
         if (
             is_restless
@@ -248,6 +281,36 @@ class SensorSearch:
         if is_state or is_row_id or (_is_unique(counts) and not is_named):
             return _Role.LAST_RESORT if survey.shares_times(index) else _Role.VALUE
         return self._changing_role(survey, index, is_named=is_named)
+
+    def _is_evident(self, survey: LabelSurvey, index: int) -> bool:
+        """Returns whether a column that may name sensors is reason enough to stop."""
+        header, is_text = self._headers[index], index in self._texts
+        # Autumn's repeated hour gives any column a few clashes.
+        has_clashes = survey.clashes[index] > (0 if header.endswith(" id") else survey.rows // 20)
+        if (is_text and not self._trusts_choice) or has_clashes or index in self._ids:
+            return True
+        is_restless = 3 * survey.changes[index] > survey.rows
+        # Readings follow a machine's state, and a few numbers take turns by chance.
+        if is_text:
+            may_interleave = not _VERDICT.search(header)
+        else:
+            least = _TURNS_MIN if self._is_named(index) and survey.cycles(index) else _ROWS_MIN
+            may_interleave = survey.changes[index] >= least and {*survey.texts(index)} != {*"01"}
+        if (is_restless and may_interleave and survey.jumps(index)) or survey.restarts(index):
+            return True
+        if not is_text:
+            return bool(_DEVICE.fullmatch(header)) or all(
+                map(_SERIAL.fullmatch, survey.texts(index))
+            )
+        if not self._is_named(index):
+            return False
+        if is_restless or self._is_quantity(index):
+            return True
+        return (
+            survey.jumps(index)
+            if _WHEREABOUTS.fullmatch(header)
+            else not _CONDITION.fullmatch(header)
+        )
 
     def _changing_role(self, survey: LabelSurvey, index: int, *, is_named: bool) -> _Role:
         is_text, is_long = index in self._texts, survey.rows >= _ROWS_MIN

@@ -65,6 +65,8 @@ class SeriesTypes:
         self._forced |= self._by_subject("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_subject("--unit", mapping.units())
         self._wanted_units = self._by_subject("--convert", mapping.units("convert"))
+        is_wide = len(layout.values) > 1 and not mapping.column
+        self._takes_loose = is_wide if one_series is None else mapping.strip_units
         self._units: dict[SeriesKey, str] = {}
         self._unit_above = cache(lambda it: table.unit(it) or layout.stated_units.get(it, ""))
         self.subject = lru_cache(maxsize=65_536)(self._subject)
@@ -164,6 +166,7 @@ class SeriesTypes:
             is_quantity=bool(part_named(header) or (unit and not may_be_label(unit))),
             is_state=not is_long and bool(STATE.search(words(header))),
             unit=self._wanted_unit(key),
+            takes_loose=self._takes_loose or bool(self._wanted_unit(key)),
         )
 
     def _wanted_unit(self, key: SeriesKey) -> str:

@@ -217,7 +217,7 @@ def _check_sensors(
     own = [f"{table.reference(it)}=own" for it in keys]
     for time, indexes in groupby(owners, owners.__getitem__):
         values = [it for it in indexes if it not in keys[time[0]]]
-        search = SensorSearch(table, columns, values, is_chosen=True)
+        search = SensorSearch(table, columns, values, is_chosen=True, trusts_choice=False)
         sensors = search.find(first, time, keys[time[0]], declared)
         if names := list(map(table.reference, sensors.columns)):
             kind = "number" if sensors.are_numbers else "text"

@@ -4,8 +4,16 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from twinledger.exchange.tables.cells import FORMULA_SIGN, Unwrapped
-from twinledger.inputs.dates import looks_like_time
+from twinledger.exchange.tables.cells import (
+    FORMULA_SIGN,
+    GAPS_AMONG_NUMBERS,
+    Kind,
+    Unwrapped,
+    kind_of,
+)
+from twinledger.exchange.tables.time_headers import names_time
+from twinledger.inputs.dates import CLOCK, looks_like_time
+from twinledger.inputs.unit_names import read_unit
 
 _INVISIBLE: Final = "\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u2060\ufeff"
 _WITHOUT_INVISIBLE: Final = dict.fromkeys(map(ord, _INVISIBLE))
@@ -50,7 +58,7 @@ def as_quoted(line: str, separator: str) -> str:
 
 
 def unwrapped(cell: str) -> str:
-    """Returns 0071 for ="0071" and '0071, and a cell without invisible characters around it."""
+    """Returns 0071 for ="0071" and '0071, and a number or time without invisible characters."""
     if not may_be_wrapped(cell) or cell.startswith(('"', '["', '{"')):  # JSON is exact
         return cell
     text = _ESCAPE.sub(lambda it: chr(int(it[1], 16)), cell.replace("_x000D_\n", "\n"))
@@ -59,7 +67,16 @@ def unwrapped(cell: str) -> str:
         text = visible
     is_guard = text.startswith("'") and not text.endswith("'")
     is_guard = is_guard and bool(_GUARDED.fullmatch(text, 1) or looks_like_time(text[1:]))
-    return _in_place_of(cell, text[1:] if is_guard else text)
+    result = _in_place_of(cell, text[1:] if is_guard else text)
+    # Without its invisible characters, a name would mean a second twin or series.
+    return cell if with_invisible(result) == cell and _is_mere_text(result) else result
+
+
+def _is_mere_text(text: str) -> bool:
+    if kind_of(text) is not Kind.WORD or text.lower() in GAPS_AMONG_NUMBERS:
+        return False
+    is_time = looks_like_time(text) or CLOCK.fullmatch(text) or names_time(text)
+    return not (is_time or (text[1:] and read_unit(text)))
 
 
 def with_invisible(cell: object) -> object:

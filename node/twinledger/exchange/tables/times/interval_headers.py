@@ -166,6 +166,7 @@ def _numbered_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
         return None
     is_meter = count >= _HALF_HOURS and re.fullmatch(r"(?i).*(wh|arh)\W?", name)
     is_sure = bool(is_meter or (_INTERVAL_WORD.search(name) and not re.match(r"(?i)h\b", name)))
+    is_sure &= count >= _HALF_HOURS or name.lower() not in ("sp", "tp", "int", "slot")
     is_sure |= not name and labels[columns[0]][0] == "00" and count == DAY_MINUTES // 60
     starts = range(0, (count + 1) * step, step)
     return Run(_quantity(name), Span.INTERVALS, columns, starts[:-1], starts[1:], is_sure=is_sure)

@@ -13,7 +13,7 @@ from itertools import accumulate, islice
 from typing import Any, Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
-from twinledger.exchange.records import Refusal
+from twinledger.exchange.records import Refusal, advising
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
 from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.headings.shapes import SUMMARY, UNIT_HEADER
@@ -32,6 +32,7 @@ from twinledger.exchange.tables.times.time_parts import (
     time_option,
 )
 from twinledger.inputs.dates import ORDERS, UnknownOrderError, date_in, looks_like_time, parse_date
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import unit_in
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
@@ -52,6 +53,8 @@ _ABOUT_DAY: Final = lazy_pattern(
     r"\b(annual|week\w*|wochentag|dow|day|holiday|season|comments?|notes?)\b"
 )
 _STATUS: Final = lazy_pattern(r"status|flag|qualit|valid|estimat")
+_SERIES_NAME: Final = lazy_pattern(r"(?i)(?![km]?(wh|v?arh|vah))[a-z]")
+"""Matches the start of a header that is more than a number and a unit of energy."""
 _QUALITY: Final = "quality"
 _ROWS_EXAMINED: Final = 100_000
 _ANSWERS_MAX: Final = 8
@@ -113,6 +116,9 @@ def unfolded(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table
         model = max(likely, key=lambda it: (it.is_sure, len(it.columns)))
         rows = _Rows(table, mapping, doubts, model)
         if rows.take_dates():
+            if rows.are_series():
+                table.notes += {rows.note_on_series()}.difference(table.notes)
+                return table, mapping
             return rows.unfold([it for it in runs if it.starts == model.starts])
         if model.span is Span.INTERVALS and ":" in table.header[model.columns[0]]:
             doubts.add(
@@ -259,9 +265,28 @@ class _Rows:
         first, *_, last = self._model.columns
         return f"the columns {self._table.label(first)} to {self._table.label(last)}"
 
-    def _ask_if_unsure(self) -> None:
+    def are_series(self) -> bool:
+        """Returns whether columns such as P1 to P24 lose nothing as series: a row for each date."""
+        columns, header = self._columns, self._table.header[self._model.columns[0]]
+        if self._is_sure() or len(self._times) != 1 or not _SERIES_NAME.match(header):
+            return False
+        twin = self._table.find(self._mapping.twin_column or "twin")
+        keys = [*self._times, *([] if twin is None else [twin])]
+        rows = list(zip(*map(columns.cells, keys), strict=False))
+        others = columns.free.keys() - columns.typed() - {twin}
+        return len({*rows}) == len(rows) and not any(self._has_words([it]) for it in others)
+
+    def note_on_series(self) -> str:
+        """Returns the note that names the other reading."""
+        note = f"each of {self._range()} is a series; if they are the {self._model.span.value},"
+        return advising(f"{note} add --intervals start", "intervals", weight=Weight.NOTE)
+
+    def _is_sure(self) -> bool:
         is_meter = any(_SUPPLY_POINTS.intersection(words(it).split()) for it in self._table.header)
-        if not (self._model.is_sure or is_meter or self._mapping.intervals):
+        return bool(self._model.is_sure or is_meter or self._mapping.intervals)
+
+    def _ask_if_unsure(self) -> None:
+        if not self._is_sure():
             span = self._model.span.value
             self._doubts.add(
                 f"{self._range()} may be the {span}: add --intervals start (or end) to read them"

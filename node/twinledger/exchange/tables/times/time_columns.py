@@ -7,6 +7,7 @@ from itertools import islice, pairwise, product
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, argument, folded, listed
@@ -55,8 +56,8 @@ from twinledger.inputs.dates import (
     looks_like_time,
     parse_clock,
     parse_date_and_clock,
-    spreadsheet_time,
 )
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
@@ -200,7 +201,6 @@ class TimeFinder:
         choices = self._dated() or self._from_calendar() or self._undated()
         if len(choices) == 1:
             times = choices[0] = choices[0] + self._additions(choices[0])
-            self._spare_spreadsheet_days(times)
             return [*([*times, it] for it in self._other_offsets(times)), times]
         return choices
 
@@ -291,15 +291,6 @@ class TimeFinder:
             with suppress(ValueError):
                 times.append(parse_date_and_clock(NAME_AFTER_TIME.sub("", cell), order).clock_us)
         return times
-
-    def _spare_spreadsheet_days(self, times: list[int]) -> None:
-        for index in {*self._timely} - {*times} - self._columns.typed():
-            cells = self._columns.cells(index)[:1]
-            if date_format("date", cells) == "excel":
-                time_us = spreadsheet_time(number_in(cells[0])).clock_us
-                if any(abs(it - time_us) <= SECOND_US for it in self._first_times(times[0])):
-                    self.spare.add(index)
-                    self.reason = self.reason or "which another column repeats as a number"
 
     def _other_offsets(self, times: list[int]) -> list[int]:
         """Returns a column of hours from UTC that --zone lacks. It may be only the site's."""
@@ -531,8 +522,13 @@ class TimeFinder:
             return [[*date, date[-1] + 1], date]
         if len(clocks) == len(date) == 1 and self._may_be_values(date, clocks[0]):
             name, _, rest = words(self._table.header[clocks[0]]).partition(" ")
-            is_short = len(name) <= len("hr") and not (names_time(rest) or _CLOCK_NOTE.search(rest))
-            return [date] if is_short and not self._repeats(date) else [[*date, *clocks], date]
+            if self._repeats(date) or names_time(rest) or _CLOCK_NOTE.search(rest):
+                return [[*date, *clocks], date]
+            if len(name) > len("hr"):
+                day, hour = map(self._table.label, (*date, *clocks))
+                note = f"if {hour} is the time of day, add --time {day} --time {hour}"
+                self._columns.notes.append(advising(note, "time", weight=Weight.NOTE))
+            return [date]
         return [[*date, it] for it in clocks] or [date]
 
     def _may_be_values(self, date: list[int], index: int) -> bool:

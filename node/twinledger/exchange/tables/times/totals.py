@@ -31,6 +31,8 @@ _Span: TypeAlias = Sequence[Any]
 
 def without_totals(table: Table, first: Block) -> tuple[Table, Block]:
     """Returns a table in which the totals are remarks, and its first block."""
+    if table.keeps_totals:
+        return table, first
     headers = list(map(words, table.header))
     dated = [i for i, it in enumerate(first.columns) if it and looks_like_time(written(it[0]))]
     starts, ends = ([i for i in dated if it.search(headers[i])] for it in (START_WORDS, END_WORDS))
