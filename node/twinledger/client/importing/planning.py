@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
@@ -51,12 +51,17 @@ from twinledger.exchange.graphs.properties import is_label
 from twinledger.exchange.records import Fate, Item, Position, TwinEntry, advising
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger import names
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
-from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.models.describing import difference
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
+
+if TYPE_CHECKING:
+    from twinledger.rule_text import coverage
+else:
+    coverage = deferred("twinledger.rule_text.coverage")
 
 _Item = TypeVar("_Item")
 
@@ -315,7 +320,7 @@ class Planner:
         model_ids = {}
         for number, label in enumerate(labels):
             is_free = number >= _LABELS_MAX or not {label, "*"}.isdisjoint(self._request.labels)
-            meant = [] if is_free else mistaken_for(label, known)
+            meant = [] if is_free else coverage.mistaken_for(label, known)
             if len(meant) == 1 and of_tables[label]:
                 model_ids[label] = meant[0]
             elif meant:

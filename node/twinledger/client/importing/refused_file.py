@@ -1,7 +1,6 @@
 """Writes the rows that an import leaves out as CSV, for a person to go through."""
 
 import csv
-import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
@@ -10,12 +9,13 @@ from twinledger.exchange.records import Refusal
 from twinledger.exchange.tables.cells import cell_text, may_be_formula
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
 _HEADER: Final = ("file", "line", "cause", "detail", "row")
 _START: Final = ",".join(_HEADER).encode("utf-8-sig")
 """The byte-order mark makes spreadsheets read UTF-8."""
-_CONTROL: Final = re.compile(r"[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
-_NUMBER: Final = re.compile(r"[+-]?[0-9.,]+")
+_CONTROL: Final = lazy_pattern(r"[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+_NUMBER: Final = lazy_pattern(r"[+-]?[0-9.,]+")
 
 
 def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:

@@ -12,6 +12,7 @@ from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import BOOLEANS, is_json, json_value
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import printable
 
 GAPS: Final = frozenset({"", "nan", "-nan", "null", "n/a", "#n/a", "#nv", "<na>", "nat", "\\n"})
@@ -20,19 +21,19 @@ _NAN_OF_WINDOWS: Final = {"1.#qnan", "-1.#qnan", "1.#ind", "-1.#ind", "nan(ind)"
 GAPS_AMONG_NUMBERS: Final = (
     GAPS | _NAN_OF_WINDOWS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
 )
-SHEET_ERROR: Final = re.compile(r"#(DIV/0!|VALUE!|WERT!|REF!|BEZUG!|NAME\?|NUM!|NULL!|[A-Z_]+!)")
+SHEET_ERROR: Final = lazy_pattern(r"#(DIV/0!|VALUE!|WERT!|REF!|BEZUG!|NAME\?|NUM!|NULL!|[A-Z_]+!)")
 FORMULA_SIGN: Final = r"[=+\-@\uff1d\uff0b\uff0d\uff20]"
 """A pattern for what begins a formula. The last four are the full-width forms."""
-OWN_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", re.ASCII)
-LEFT_OUT: Final = re.compile(r"\[left out: [\d,]+ characters\]")
+OWN_TIME: Final = lazy_pattern(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", re.ASCII)
+LEFT_OUT: Final = lazy_pattern(r"\[left out: [\d,]+ characters\]")
 """What an exported sheet has in place of a value that is too long for a cell."""
 
-_INFINITE: Final = re.compile(r"(?i)[+-]?(inf|infinity|∞)")
+_INFINITE: Final = lazy_pattern(r"(?i)[+-]?(inf|infinity|∞)")
 _FORMULA_START: Final = rf'(?:[^\S\t\r\n]|")*+{FORMULA_SIGN}'
-_FORMULA: Final = re.compile(rf"(?:^|[;\t\r\n]){_FORMULA_START}")
-_BEFORE_FORMULA: Final = re.compile(rf";(?={_FORMULA_START})")
-_LONG_INTEGER: Final = re.compile(r"-?[1-9]\d{15,18}", re.ASCII)
-_WORD: Final = re.compile(r"[A-Za-z][\w -]*\w", re.ASCII)
+_FORMULA: Final = lazy_pattern(rf"(?:^|[;\t\r\n]){_FORMULA_START}")
+_BEFORE_FORMULA: Final = lazy_pattern(rf";(?={_FORMULA_START})")
+_LONG_INTEGER: Final = lazy_pattern(r"-?[1-9]\d{15,18}", re.ASCII)
+_WORD: Final = lazy_pattern(r"[A-Za-z][\w -]*\w", re.ASCII)
 
 
 class Kind(Enum):

@@ -3,7 +3,6 @@
 Such rows become one. In a parts list, twice four bolts must not quietly become four.
 """
 
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, TypeAlias
@@ -15,16 +14,19 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, first_block, folded, quoted
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
-_QUANTITY: Final = re.compile(
+_QUANTITY: Final = lazy_pattern(
     r"\b(qn?ty|quantit(y|ies|é|à)|pcs|pieces|qté|cantidad|quantidade|ilość|množství)\b"
     r"|^(count|amount|menge|anzahl|stück(zahl)?|stk|aantal|antal|počet|adet|数量)\.?( ?[\[(].*)?$"
 )
-_OF_PARTS_LISTS: Final = re.compile(
+_OF_PARTS_LISTS: Final = lazy_pattern(
     r"qn?t[yé]|[qc]u?anti|pcs|pieces|menge|stück|stk|ilość|množství|数量|\b(has ?)?part|component"
     r"|assembl|\bbom\b|material|arti[ck]|\bitem|teil|baugruppe|komponente|onderdeel"
 )
-_UNIT: Final = re.compile(r".*\b(b?uom|u/?m|un|unit( of measure)?|unité|unidad|b?me|\w*einheit)\.?")
+_UNIT: Final = lazy_pattern(
+    r".*\b(b?uom|u/?m|un|unit( of measure)?|unité|unidad|b?me|\w*einheit)\.?"
+)
 _MEASURES: Final = frozenset({"mm", "cm", "m", "g", "kg", "ml", "l", "ft", "lb", "pcs", "ea"})
 _Key: TypeAlias = tuple[tuple[str, ...], str]
 """A twin's name or a relationship's three, and the name of a property."""

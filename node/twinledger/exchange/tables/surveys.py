@@ -16,10 +16,11 @@ from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.numerals import CURRENCIES, PREFIXED, Numeral, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
+from twinledger.ledger.patterns import lazy_pattern
 
 _UNITS_KEPT: Final = 9
 _CELLS_MIN: Final = 4
-_PADDED: Final = re.compile(r"0\d\d?|0+")
+_PADDED: Final = lazy_pattern(r"0\d\d?|0+")
 _DIGITS_MAX: Final = 15
 
 

@@ -61,7 +61,7 @@ BAD_JSON: Final = advising(
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
-_EXPONENT_CODE: Final = re.compile(r"(?m)^ *\d+[eE]\d")
+_EXPONENT_CODE: Final = lazy_pattern(r"(?m)^ *\d+[eE]\d")
 _DECIMAL_MARK: Final = {
     mark: re.compile(rf"(?m)[{mark}](?!\d{{3}} *$)|^[ -]*(0|\d{{4,}})[{mark}]") for mark in ".,"
 }

@@ -1,6 +1,5 @@
 """Finds the column that says which rows of a table are good."""
 
-import re
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -10,21 +9,22 @@ from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, folded, listed, quoted
 from twinledger.inputs.findings import Weight
+from twinledger.ledger.patterns import lazy_pattern
 
-_QUALITY: Final = re.compile(
+_QUALITY: Final = lazy_pattern(
     r"(data |daten|opc ?|signal)?(quality|qualität|qualitaet|qual|qc|güte|validity|valid"
     r"|gültigkeit|gültig|questionable|fraglich)[ -]?(code|flag|status|kennung)?"
 )
-_STATUS: Final = re.compile(r"(status|flags?)[ -]?(code)?")
+_STATUS: Final = lazy_pattern(r"(status|flags?)[ -]?(code)?")
 """A quality in a long table. In a wide one it is more often a machine's state."""
-_VERDICT: Final = re.compile(
+_VERDICT: Final = lazy_pattern(
     r"(?i:good|bad|uncertain|questionable|(in)?valid|gut|schlecht|unsicher|(un)?gültig)(?![a-z])"
 )
-_GOOD: Final = re.compile(r"(?i)good|valid|gut|gültig|ok")
-_YES_OR_NO: Final = re.compile(r"(?i)0|1|true|false|yes|no|ja|nein|")
+_GOOD: Final = lazy_pattern(r"(?i)good|valid|gut|gültig|ok")
+_YES_OR_NO: Final = lazy_pattern(r"(?i)0|1|true|false|yes|no|ja|nein|")
 """These plainly part the good rows from the bad, unlike a network's own grades."""
-_FLAGS: Final = re.compile(r"\{[\w ,]*\}")
-_BAD_FLAG: Final = re.compile(r"\{[\w ,]*\b(fault|down|stale|disabled|null)\b")
+_FLAGS: Final = lazy_pattern(r"\{[\w ,]*\}")
+_BAD_FLAG: Final = lazy_pattern(r"\{[\w ,]*\b(fault|down|stale|disabled|null)\b")
 """With these flags, Niagara writes a value that was not measured."""
 _QUALITIES_MAX: Final = 8
 

@@ -53,12 +53,13 @@ from twinledger.exchange.tables.values import GAP, Fault, ValueReader
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import printable
 
 SERIES_MAX: Final = 1_000_000
 NO_NAME: Final = "rows that name no twin or no series"
 _OWN_HEADERS: Final = (["time", "value"], ["time", "twin", "series", "value"])
-_MIRROR_GUARD: Final = re.compile(rf"(?:^|(?<=[;\t\r\n]))'(?=[\s\"]*{FORMULA_SIGN})")
+_MIRROR_GUARD: Final = lazy_pattern(rf"(?:^|(?<=[;\t\r\n]))'(?=[\s\"]*{FORMULA_SIGN})")
 """The apostrophe with which the mirror keeps a text from running as a formula."""
 _NAMED_MAX: Final = 10
 

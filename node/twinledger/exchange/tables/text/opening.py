@@ -4,7 +4,6 @@ Such a file is read from a mended copy. NUL bytes in the middle of a value stay 
 it: a card that loses power leaves them in place of data.
 """
 
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -25,8 +24,9 @@ from twinledger.exchange.tables.text.encodings import (
     unicode_form,
 )
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
-_PADDING: Final = re.compile(
+_PADDING: Final = lazy_pattern(
     r"^[\0\x1a]++|^\xff{2,}+\Z|(?<![\0\x1a])(?:[\0\x1a]++\Z|[\0\x1a]{1,255}+(?=[\r\n])"
     r'|\0{1,32}+(?=[,;|\t"]))'
 )

@@ -45,6 +45,7 @@ from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, UNITS_NS, Time, counted_ns
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.ledger.patterns import lazy_pattern
 
 NO_TIME: Final = advising(
     "times that cannot be read; --time-format takes their pattern", "time_format"
@@ -64,14 +65,14 @@ EARLY_TIME: Final = advising(
     "time_format start",
 )
 
-_NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
-_MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
+_NUMBER: Final = lazy_pattern(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
+_MICROSECONDS: Final = lazy_pattern(r"[1-9]\d{14,15}", re.ASCII)
 """From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
 _CHARACTERS_MAX: Final = 200
 _SETBACK_US: Final = range(9 * HOUR_US, DAY_US)
 _SPRINGS_MAX: Final = 50
 _EARLIEST_US: Final = 10**14
-_NANOSECONDS: Final = re.compile(r":\d\d[.,]\d{6}0*[1-9]")
+_NANOSECONDS: Final = lazy_pattern(r":\d\d[.,]\d{6}0*[1-9]")
 
 
 class Times(NamedTuple):
