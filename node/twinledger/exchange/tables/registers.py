@@ -26,6 +26,7 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.columns import Columns
+from twinledger.exchange.tables.headings.titles import or_possible, possible_units
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.quantities import Quantities, summed_columns
 from twinledger.exchange.tables.row_counts import row_by_row
@@ -250,6 +251,7 @@ class _PropertyColumns:
         self._forced = self._by_column("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
         self._forced |= self._by_column("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_column("--unit", mapping.units())
+        self._possible_units = possible_units(table.titles)
         self.units: dict[str, str] = {}
         self.reader = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
@@ -272,7 +274,8 @@ class _PropertyColumns:
         columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
             given = self._given_units.get(index)
-            if unit := given or beyond_name(name, self.reader.unit(index, self._table.unit(index))):
+            own = given or self.reader.unit(index, self._table.unit(index))
+            if unit := given or or_possible(beyond_name(name, own), self._possible_units, own=own):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}

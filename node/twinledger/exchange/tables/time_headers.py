@@ -85,6 +85,14 @@ def part_named(header: str) -> str:
     return _PARTS.get("".join(it for it in given if it not in _FILLERS), "")
 
 
+def fraction_digits(header: str) -> int:
+    """Returns 3 or 6 if a header may name the milliseconds or microseconds of a time; else 0."""
+    rest = DATE_WORDS.sub("", words(header).replace("date time", "date")).strip()
+    if rest in ("us", "μs", "usec", "micros", "microsecond", "microseconds"):
+        return 6
+    return 3 if "millisecond" in (part_named(header), part_named(rest)) else 0
+
+
 def order_in(text: str, date: str = "") -> str | None:
     """Returns "dmy", "mdy" or "ymd" if a text states one pattern of dates, such as MM/DD/YYYY.
 

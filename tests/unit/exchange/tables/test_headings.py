@@ -314,3 +314,11 @@ def test_times_that_begin_again_with_other_readings_are_another_part(tmp_path):
 
 def test_a_header_may_have_another_separator(tmp_path):
     assert [*read(tmp_path, f"Date\tTime\tLevel\tTemp\n{DATA * 9}", twin="p").series] == [*RIGHT]
+
+
+@pytest.mark.parametrize(
+    "text", ["kWh\ntime,a\n{},1\n", "a = kWh\ntime,a\n{},1\n", "time,a,Måleenhed\n{},1,KWH\n"]
+)
+def test_a_unit_needs_no_english_word_beside_it(tmp_path, text):
+    read(tmp_path, text.format(T1), twin="p")
+    assert units(tmp_path) == ["kilowattHour"]

@@ -273,3 +273,38 @@ def test_a_reading_that_is_flagged_as_a_fault_is_not_taken_unasked(table):
     lines = ["time,Status,v", *(f"2026-03-14 0{n}:00,{it},{n}" for n, it in enumerate(flags))]
     assert table(*lines[:-1], column="v").values == [0, 1]
     assert table(*lines, **answers(table, *lines)[0]).values == [0, 1]
+
+
+@pytest.mark.parametrize("header", ["日時(μs)", "Date/Time (µs)"])
+def test_microseconds_may_have_a_column_of_their_own(table, header):
+    reading = table(f"Time,{header},a", "2026-03-14 08:00:01,57000,1")
+    assert reading.series == {"p a": [("2026-03-14T08:00:01.057000Z", 1)]}
+
+
+def test_a_latency_is_no_part_of_its_time(table):
+    assert table("Date,time (ms),a", "2026-03-14 08:00:01,57,1").values == [57, 1]
+
+
+def test_a_comma_between_date_and_clock_is_not_the_separator(table):
+    reading = table("date,time;T;RH", "14.03.2026,00:20:00;22;55;", "14.03.2026,00:40:00;23;56;")
+    assert reading.series["p RH"] == [("2026-03-14T00:20:00Z", 55), ("2026-03-14T00:40:00Z", 56)]
+
+
+def test_a_count_gives_the_seconds_that_the_spelled_time_lacks(table):
+    rows = (f"2026-03-14 20:50,1.5,{1773521400 + n},2.5" for n in (4, 24))
+    assert table("Time,a,epoch time,b", *rows).times[1] == "2026-03-14T20:50:24Z"
+
+
+def test_a_last_timestamp_may_be_that_of_the_export(table):
+    lines = "Measured,a,TimeStamp", *(f"2026-03-14 0{n}:00,1,2026-04-01 09:00:0{n}" for n in "12")
+    assert clocks(table(*lines, **answers(table, *lines)[0])) == ["14T01:00", "14T02:00"]
+
+
+def test_a_version_and_a_name_with_gaps_are_neither_times_nor_sensors(table):
+    rows = (f"2026-03-14 08:{n},{n},2.20.30,{'Kitt' * (n % 5 > 0)},1" for n in range(11, 31))
+    assert len(table("Date,a,version,vehicle name,b", *rows).series["p b"]) == 20
+
+
+def test_a_file_name_in_each_row_names_no_sensor(table):
+    rows = (f"2026-03-14 08:{n},S{n}.spx,{n}" for n in range(11, 23))
+    assert len(table("Date,Spectrum,a", *rows).series["p a"]) == 12

@@ -24,7 +24,8 @@ WORD: Final = "W"
 EMPTY: Final = " "
 
 UNIT_HEADER: Final = lazy_pattern(
-    r"(?i)(.*[\W_])?(units?|uom|(maß)?einheit(en)?|unit[eé]s?|unidad(es?)?|unità|eenheid|enhet"
+    r"(?i)(.*[\W_])?(units?|uom|(maß|mess|mengen)?einheit(en)?|unit[eé]s?|unidad(es?)?|unità"
+    r"|(meet)?eenheid|(måle|mått)?enhe[td]|(mitta)?yksikkö|unidade"
     r"|jednostka|jednotka|birim|単位|单位)([ _]of[ _]measure(ment)?|[ _]?(label|symbol))?\W*"
 )
 SUMMARY: Final = lazy_pattern(

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from twinledger.exchange.tables.time_headers import words
-from twinledger.inputs.headers import OR, may_be_label, unit_in
+from twinledger.inputs.headers import OR, is_mere_word, may_be_label, unit_in
 from twinledger.inputs.temperatures import Mark
 from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit
 from twinledger.inputs.units import conversion
@@ -28,6 +28,7 @@ _NAME: Final = lazy_pattern(
     r" ?[:=] ?(\w.{0,39})"
 )
 _LEGEND: Final = lazy_pattern(r"\W{0,4}(\S{1,40}?)\s{0,40}[:=\s].{0,200}[(\[]([^][()]{1,25})[)\]]")
+_SETTING: Final = lazy_pattern(r"([^:=]{1,40})[:=] {0,9}(\S{2,12})")
 _SERIAL: Final = lazy_pattern(
     r"(?i)\b(?:serial(?:[ _]?n(?:umber|o|r))?|serien-?n(?:umme)?r|s/n|registration number"
     r"|(?:station|sensor|logger|device|meter)[ _]?(?:id|no|number))"
@@ -53,6 +54,7 @@ def possible_units(titles: Sequence[str]) -> str:
     A model with another unit of the same quantity refuses such values until --unit decides.
     """
     units = [match[2] for it in unit_titles(titles) if (match := _UNIT.fullmatch(it))]
+    units += filter(_is_only_unit, titles)
     for title in filter(_OF_READINGS.match, titles):
         named = unit_in(title).split(OR)
         units += (it for it in named if not may_be_label(it) or _SCALE.search(it))
@@ -60,9 +62,15 @@ def possible_units(titles: Sequence[str]) -> str:
     return OR.join(f"{Mark.LABEL}{{{each}}}" for each in symbols.values())
 
 
+def _is_only_unit(title: str) -> bool:
+    """A name such as "Meter" or "Bar" is rather that of a device or a room."""
+    is_name = title.isalpha() and title.istitle() and title not in ("Wh", "Hz", "Pa")
+    return bool(title[1:] and not is_name and read_unit(title) and not conversion(title, "second"))
+
+
 def or_possible(unit: str, possible: str, *, own: str) -> str:
     """Adds `possible_units` to a unit, unless the column's own one is sure or of their kind."""
-    if own and not may_be_label(own):
+    if own and (not may_be_label(own) or (is_mere_word(own) and Mark.LABEL not in own)):
         return unit
     others = (it for it in possible.split(OR) if not (own and conversion(own, it)))
     return OR.join(filter(None, (unit, *others)))
@@ -91,5 +99,11 @@ def _statements(
                 yield [*columns.values()], unit, title
             elif is_temperature(unit) and (subject in _OF_ALL or subject.startswith("temp")):
                 yield temperatures, unit, title
-        elif (match := _LEGEND.fullmatch(title)) and match[2][1:] and read_unit(match[2]):
+        elif _is_only_unit(title) and len(columns) == 1:
+            yield [*columns.values()], title, title
+        elif (
+            (match := _LEGEND.fullmatch(title) or _SETTING.fullmatch(title))
+            and match[2][1:]
+            and read_unit(match[2])
+        ):
             yield [columns[it] for it in [words(match[1])] if it in columns], match[2], title

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby, pairwise
 from operator import sub
+from statistics import median
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -15,8 +16,13 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block
 from twinledger.exchange.tables.time_headers import ELAPSED_WORDS, names_time, part_named, words
 from twinledger.exchange.tables.times.reader import TimeReader
-from twinledger.exchange.tables.times.time_columns import can_stack, is_clock
-from twinledger.exchange.tables.times.time_numbers import PLAIN_NUMBER, date_format, number_in
+from twinledger.exchange.tables.times.time_columns import can_stack, is_clock, lacks_seconds
+from twinledger.exchange.tables.times.time_numbers import (
+    PLAIN_NUMBER,
+    date_format,
+    nearly_all,
+    number_in,
+)
 from twinledger.exchange.tables.times.time_parts import clock_of
 from twinledger.exchange.tables.times.zones import Zone
 from twinledger.inputs.dates import clock_in, looks_like_time
@@ -26,6 +32,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.ledger.patterns import lazy_pattern
 
+_ROWS_MIN: Final = 10
 _OF_EVENT: Final = lazy_pattern(
     r"\b(run\w*|up|down|on|off|idle|operating|total|remaining|cycle|lap|step|test|since|last|next"
     r"|max\w*|min\w*|peak|gust|hi|high|lo|low|sun\w*|moon\w*|of(?! day))\b"
@@ -58,8 +65,12 @@ def check_other_times(
         rising = [it for it in rising if not _is_other_clock(table, columns, mapping, times, it)]
         numbers = columns.mostly(numeral_of, (it for it in rest if rising and it > max(times)))
         alike.update(it for it in rising if min(numbers, default=it) < it < max(values, default=0))
-        for index in sorted({*rising} - alike - spare):
-            if _contradicts(table, columns, mapping, times, index):
+        is_last = bool(values) and max(values) < min(times)
+        leading = (rest - spare - columns.typed()) & {*range(min(values) if is_last else 0)}
+        checks = [(_contradicts, it) for it in sorted({*rising} - alike - spare)]
+        checks += [(_is_overruled, it) for it in sorted(leading)[:2]]
+        for disagrees, index in checks:
+            if disagrees(table, columns, mapping, times, index):
                 _ask_which_is_right(table, times, index, doubts)
                 return
     others = {*unused, *spare, *alike} - {*(values if is_chosen else ())}
@@ -79,6 +90,7 @@ def check_other_times(
         if may_follow or right < max(values, default=0) or (is_chosen and left < times[0]):
             is_parts = group[0] in alike and part_named(table.header[group[0]])
             rivals.append(group if is_parts else group[: 1 + (group[0] + 1 in clocks)])
+    rivals = [it for it in rivals if it[0] in alike or not _stands_still(columns, it, times)]
     if all(_agree(table, columns, mapping, times, it) for it in rivals):
         return
     tables = sorted([times, *rivals])
@@ -90,6 +102,12 @@ def check_other_times(
         answers = [*_single_answers(table, tables, times[:-1], clocks, {*values} - others)]
     answers.insert(len(answers) if alike else 0, _sharing_answer(table, times, others, values))
     _ask_whose_times(table, starts, rivals[0][0], answers, doubts)
+
+
+def _stands_still(columns: Columns, other: list[int], times: list[int]) -> bool:
+    """Returns whether columns stay the same while time passes, as the version 2.20.30 does."""
+    own, others = ([*zip(*map(columns.cells, it), strict=False)] for it in (times, other))
+    return len({*others}) == 1 and min(len(others), len({*own})) >= _ROWS_MIN
 
 
 def _references(table: Table, indexes: Collection[int]) -> list[str]:
@@ -181,10 +199,44 @@ def _contradicts(
     if columns.mostly(is_clock, [index]):
         return False
     readers = [_reader(table, columns, mapping, it) for it in (times, [index])]
+    for block in table.blocks():
+        pairs = zip(*(it.read(block).times_us for it in readers), strict=True)
+        far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
+        if readers[0].has_local_times or 2 * sum(far) > len(far):
+            return not readers[0].has_local_times
+    return False
+
+
+def _is_overruled(
+    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
+) -> bool:
+    """Returns whether the rows begin with other times, and the chosen ones may date the export."""
+    cells, header = columns.cells(index), words(table.header[index])
+    own = [*zip(*map(columns.cells, times), strict=False)]
+    return (
+        not _OF_EVENT.search(header)
+        and len({*cells}) >= max(2, len({*own}))
+        and nearly_all(looks_like_time, cells)
+        and _are_far_apart(table, columns, mapping, times, index)
+    )
+
+
+def _are_far_apart(
+    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
+) -> bool:
+    """Returns whether the chosen times are later by more than a zone or a short delay."""
     first = first_block(table)
-    pairs = zip(*(it.read(first).times_us for it in readers), strict=True)
-    far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
-    return 2 * sum(far) > len(far) and not readers[0].has_local_times
+    try:
+        both = [
+            _reader(table, columns, mapping, it).read(first).times_us for it in (times, [index])
+        ]
+    except LedgerError:
+        return False
+    gaps_us = [a - b for a, b in zip(*both, strict=True) if a and b] or [0]
+    is_shift = max(map(abs, gaps_us)) <= DAY_US and not any(it % (HOUR_US // 4) for it in gaps_us)
+    is_shift &= max(gaps_us) - min(gaps_us) in (0, HOUR_US)
+    has_clock = clock_in(columns.cells(index)[0])
+    return not is_shift and median(gaps_us) > (HOUR_US // 2 if has_clock else DAY_US)
 
 
 def _is_other_clock(
@@ -240,7 +292,10 @@ def _agree(
     own_form, form = (date_format("date", columns.cells(it[0])) for it in (times, other))
     is_rounded = form == "excel" or bool(form and not own_form)
     gaps_us: set[int] = set()
-    allowed_us = range(-SECOND_US, SECOND_US + 1) if is_rounded else range(1)
+    margin_us = SECOND_US * is_rounded
+    if bool(form) != bool(own_form) and lacks_seconds(columns.cells((times if form else other)[0])):
+        is_rounded, margin_us = True, 60 * SECOND_US
+    allowed_us = range(-margin_us, margin_us + 1)
     own, others = ({*words(table.header[it[0]]).split()} for it in (times, other))
     if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
         allowed_us = range(-14 * HOUR_US, 14 * HOUR_US + 1, HOUR_US // 4)
@@ -250,9 +305,10 @@ def _agree(
             return _repeats_clock(table, readers[0], mapping, times[-1], other[0])
         for block in table.blocks():
             gaps_us.update(map(sub, *(it.read(block).times_us for it in readers)))
-            if readers[0].is_utc_assumed and not readers[1].has_local_times and form:
+            spelled, counted = readers if form else readers[::-1]
+            if spelled.is_utc_assumed and not counted.has_local_times and (form or own_form):
                 # Without the zone, only the minutes can be compared.
-                gaps_us = {(it + SECOND_US) % (HOUR_US // 4) - SECOND_US for it in gaps_us}
+                gaps_us = {(it + margin_us) % (HOUR_US // 4) - margin_us for it in gaps_us}
             if not all(it in allowed_us for it in gaps_us):
                 return False
     except LedgerError:

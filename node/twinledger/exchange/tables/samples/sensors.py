@@ -263,7 +263,8 @@ class SensorSearch:
         if may_name_values and self._is_quantity(index):
             return _Role.SENSOR
         if not survey.changes[index] or (
-            len(counts.keys() - {""}) == 1 and not (is_named or survey.clashes[index])
+            len(counts.keys() - {""}) == 1
+            and not (survey.clashes[index] or (is_named and 2 * counts[""] >= counts.total()))
         ):
             if may_name_values and len(self._headers) == len(("name", "value")):
                 return _Role.POSSIBLE  # the next file may have another
@@ -371,7 +372,7 @@ def ask_for_sensors(
 
 
 def _is_unique(counts: Counter[str]) -> bool:
-    return counts.total() >= _ROWS_MIN and 10 * len(counts) > 9 * counts.total()
+    return 2 * counts.total() >= _ROWS_MIN and 10 * len(counts) > 9 * counts.total()
 
 
 def _is_state(header: str, counts: Counter[str]) -> bool:

@@ -35,6 +35,7 @@ from twinledger.exchange.tables.text.wrappers import as_quoted, may_be_wrapped, 
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.dates import looks_like_time
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
 NO_LINE_END: Final = "its last line has no line end; check that the file is complete"
 _BLOCK_CHARACTERS: Final = 2**19
@@ -54,6 +55,8 @@ _BY_NAME: Final = {
     "semicolon": ";",
 }
 _STATED: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
+_UNSPLIT: Final = lazy_pattern(r"\d\d?:\d\d[\d:.]*(?i: ?[ap]m)?[;\t|] *-?\d+(?![\d:])")
+"""What follows the comma in 07.08.25,00:20;22;55."""
 _WEIGHT_OF_HEADER: Final = 5
 _LINES_TRIED: Final = 30
 
@@ -111,6 +114,7 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
         return (
             max(Counter(map(len, rows)).values(), default=0)
             + sum(any(map(looks_like_time, each)) for each in rows)
+            - _WEIGHT_OF_HEADER * sum(bool(_UNSPLIT.match(each[1])) for each in rows)
             + begins_with_time
             + _WEIGHT_OF_HEADER * any(names_a_column(each, mapping) for each in rows)
         )

@@ -18,6 +18,7 @@ from twinledger.exchange.tables.time_headers import (
     HOUR_NAMES,
     START_WORDS,
     TIME_HEADER,
+    fraction_digits,
     names_time,
     words,
 )
@@ -59,6 +60,7 @@ from twinledger.inputs.dates import (
 )
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.times import UNITS_NS
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.ledger.patterns import lazy_pattern
@@ -80,6 +82,8 @@ _LOCAL_WORDS: Final = lazy_pattern(r"\b(lo[ck]al|ortszeit)")
 _CLOCK_NOTE: Final = lazy_pattern(r"2[34]|utc|gmt|lo[ck]al|end|begin|\b(h+|\w{1,3}t)\b")
 _OF_DAY: Final = lazy_pattern(r"^minute|^sec(ond)?s?( of (the )?day)?$")
 _RATE: Final = lazy_pattern(r"\b(bpm|beats)\b")
+_KEY_HEADER: Final = lazy_pattern(r"twin( id)?|series|tag( ?name)?")
+_OPTIONS_OF_LONG_TABLES: Final = ("twin_column", "series_column", "group_by")
 _DRIFT_MAX_US: Final = 600 * SECOND_US
 """Two clocks that differ by more may be of different zones or events."""
 _ANSWERS_MAX: Final = 8
@@ -96,7 +100,8 @@ def take_times(
         return []
     if len(choices) > 1:
         indexes = dict.fromkeys(it for each in choices for it in each)
-        answers = [_answer(table, columns, it, choices) for it in choices[:_ANSWERS_MAX]]
+        fullest = sorted(choices, key=lambda it: -len(columns.cells(it[0])))[:_ANSWERS_MAX]
+        answers = [_answer(table, columns, it, choices) for it in fullest]
         if _stand_apart(columns, choices) and can_stack(table, columns, choices):
             own = [f"{table.reference(it[0])}=own" for it in choices]
             answers.append(FileAnswer("each value is of the last time before it", {"time": own}))
@@ -166,6 +171,11 @@ def is_clock(text: str) -> bool:
         return False
     text = NAME_AFTER_TIME.sub("", NO_DATE.sub("", text[:100]))
     return bool(CLOCK.fullmatch(RANGE_END.sub(r"\1", text)))
+
+
+def lacks_seconds(times: Sequence[str]) -> bool:
+    """Returns whether some dates all have a time of day that ends with the minute."""
+    return nearly_all(lambda it: looks_like_time(it) and clock_in(it)[:6].count(":") == 1, times)
 
 
 class TimeFinder:
@@ -317,6 +327,10 @@ class TimeFinder:
         elif not self.clocks and all(self.is_day([it]) and self._repeats([it]) for it in dates):
             numbered = self._numbered_dates(self._timely)
             dates = [it for it in numbered if not self.is_day([it])] or dates
+        elif finer := self._finer_count():
+            self.spare.update(dates)
+            self.reason = "which has the seconds"
+            return [finer]
         if not dates and not self._calendar():
             dates = self._numbered_dates(self._free[:1])
         named = [it for it in dates if it in self._named]
@@ -337,6 +351,23 @@ class TimeFinder:
         # Of several dates, each goes with the time of day beside it.
         pairs = [it for it in choices if it[1:2] == [it[0] + 1]]
         return self._in_utc(pairs) if len(pairs) == len({it[0] for it in choices}) > 1 else choices
+
+    def _finer_count(self) -> list[int]:
+        """Returns a count since 1970 that tells the rows of one minute apart in a wide table."""
+        is_long = self._mapping.given().keys() & _OPTIONS_OF_LONG_TABLES or any(
+            _KEY_HEADER.fullmatch(folded(it)) for it in self._table.header
+        )
+        if is_long or self._dates[1:] or not self._repeats(self._dates):
+            return []
+        for index in self._timely if lacks_seconds(self._columns.cells(self._dates[0])) else ():
+            cells = self._columns.cells(index)
+            unit_ns = UNITS_NS.get(date_format("date", cells) or "")
+            if unit_ns and not self._repeats([index]) and PLAIN_NUMBER.fullmatch(cells[0]):
+                time_us = int(number_in(cells[0]) * unit_ns) // 1000
+                gaps_us = (time_us - it for it in self._first_times(self._dates[0]))
+                if any(abs(it) < DAY_US and it % (HOUR_US // 4) < 60 * SECOND_US for it in gaps_us):
+                    return [index]
+        return []
 
     def _in_utc(self, pairs: list[list[int]]) -> list[list[int]]:
         """Narrows two dates with their clocks to those in UTC, if the others are the local ones."""
@@ -622,14 +653,21 @@ class TimeFinder:
                 more += [it for it in fine if len(set(self._columns.cells(it))) > 1]
             half = [it for it in self._free if it == max(times + more) + 1]
             more += self._columns.mostly(re.compile(r"(?i)[ap]\.?m\.?").fullmatch, half)
-        elif last + 1 in self._part("millisecond") and last in self._dates:
-            has_values = last + 1 != self._free[-1]
-            if has_values and self._rises(times, last + 1):
-                return [last + 1]
+        elif last in self._dates and last + 1 in self._free[:-1] and self._is_fraction(last + 1):
+            return [last + 1]
         if self._columns.cells(last) and not self._is_exact(last) and (times[1:] or self._dates):
             zones = {it for it in self._free if self._parts[it] == "zone"} - self._columns.typed()
             more += self._columns.mostly(self._is_zone, sorted(zones))[:1]
         return [it for it in more if it not in times]
+
+    def _is_fraction(self, index: int) -> bool:
+        """Returns whether a column has the parts of a second for the time before it."""
+        digits, cells = fraction_digits(self._table.header[index]), self._columns.cells(index)
+        return (
+            nearly_all(lambda it: it.isdecimal() and len(it) <= digits, cells)
+            and not self._holds_values(index)
+            and (self._says(DATE_WORDS, index) or self._rises([index - 1], index))
+        )
 
     def _is_zone(self, cell: str) -> bool:
         """A region may be only that of the site, so --zone overrules it."""

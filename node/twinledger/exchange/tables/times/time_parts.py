@@ -5,13 +5,14 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
+from itertools import repeat
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, argument
-from twinledger.exchange.tables.time_headers import END_WORDS, part_named, words
+from twinledger.exchange.tables.time_headers import END_WORDS, fraction_digits, part_named, words
 from twinledger.exchange.tables.times.time_numbers import (
     DAY_MINUTES,
     PLAIN_NUMBER,
@@ -78,6 +79,7 @@ _NUMBER_AFTER_DATE: Final = lazy_pattern(r"(\d+[-/.]\w+[-/.]\d+) +(\d\d?\.\d\d|\
 _SECONDS: Final = lazy_pattern(r":\d\d:\d\d(?![.,:\d])")
 _PARTS: Final = (*CALENDAR_PARTS, *_CLOCK_NUMBERS)
 _COUNTS: Final = {"s": "seconds", "ms": "milliseconds", "us": "microseconds", "ns": "nanoseconds"}
+_FRACTIONS: Final = {3: "milliseconds", 6: "microseconds"}
 _CELLS_EXAMINED: Final = 200
 _DISTINCT_MAX: Final = 100_000
 
@@ -160,7 +162,8 @@ class TimeParts:
         self._after_date = ""
         self._zones = [it for it in columns[1:] if part_named(table.header[it]) == "zone"]
         self._has_only_zone = len(self._zones) == len(columns[1:]) == 1
-        self._milliseconds: int | None = None
+        self._fraction: tuple[int, int] | None = None
+        """The column with the parts of a second, and their number of digits."""
         cells = {
             it: list(filter(None, map(written, first.columns[it][:_CELLS_EXAMINED])))
             for it in columns
@@ -205,8 +208,9 @@ class TimeParts:
         else:
             cells = block.columns[self._columns[0]]
             texts = cells if self._table.separator else list(map(written, cells))
-        if self._milliseconds is not None:
-            return list(map(_with_milliseconds, texts, block.columns[self._milliseconds]))
+        if self._fraction:
+            column, digits = self._fraction
+            return list(map(_with_fraction, texts, block.columns[column], repeat(digits)))
         if self._after_date:
             return list(map(self._with_clock, texts))
         return [RANGE_END.sub(r"\1", each[:200]) for each in texts] if self._has_ranges else texts
@@ -265,12 +269,14 @@ class TimeParts:
         }
 
     def _examine_refinement(self, cells: dict[int, list[str]]) -> None:
-        """Finds milliseconds beside a whole time, and intervals that are numbered in each hour."""
+        """Finds parts of a second beside a whole time, and intervals numbered in each hour."""
         named = parts_named(self._table, self.clock_columns)
         has_seconds = nearly_all(_SECONDS.search, cells[self._columns[0]])
-        if has_seconds and [*(named | self._parts).values()] == ["millisecond"]:
-            self._milliseconds, self._parts = self.clock_columns.pop(), {}
-            self.remarks.append(f"{self._table.label(self._milliseconds)} has the milliseconds")
+        headers = {it: self._table.header[it] for it in self.clock_columns} | self._parts
+        if has_seconds and len(headers) == 1 and (digits := fraction_digits(*headers.values())):
+            self._fraction, self._parts = (self.clock_columns.pop(), digits), {}
+            label = self._table.label(self._fraction[0])
+            self.remarks.append(f"{label} has the {_FRACTIONS[digits]}")
         elif [*named.values()][:2] == ["hour", "period"]:
             hour, interval = self.clock_columns[:2]
             if hour not in self._parts or interval not in self._parts:
@@ -442,9 +448,10 @@ class TimeParts:
         return " ".join(texts).strip() or "?"
 
 
-def _with_milliseconds(text: str, cell: object) -> str:
-    if re.fullmatch("[0-9]{1,3}", digits := written(cell)) and (match := _SECONDS.search(text)):
-        return f"{text[: match.end()]}.{digits.zfill(3)}{text[match.end() :]}"
+def _with_fraction(text: str, cell: object, length: int) -> str:
+    digits = written(cell)
+    if re.fullmatch(f"[0-9]{{1,{length}}}", digits) and (match := _SECONDS.search(text)):
+        return f"{text[: match.end()]}.{digits.zfill(length)}{text[match.end() :]}"
     return text and f"{text} {digits}?"
 
 
