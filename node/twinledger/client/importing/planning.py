@@ -14,6 +14,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.delivery.loads import Batch
+from twinledger.client.importing.answers import answers_for
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.findings import cause_of
@@ -34,7 +35,6 @@ from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
-from twinledger.client.importing.ways_on import ways_on
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.labels import label_warning
@@ -193,7 +193,7 @@ class Planner:
             left_out=accounts.listed(Fate.LEFT_OUT),
             shortened=dict(staging.naming.shortened),
         )
-        return replace(plan, answers=ways_on(plan, comparison.remedies))
+        return replace(plan, answers=answers_for(plan, comparison.remedies))
 
     async def _compare(
         self, progress: ProgressCallback | None

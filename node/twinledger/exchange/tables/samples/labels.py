@@ -88,9 +88,9 @@ class LabelSurvey:
 
     def texts(self, column: int) -> Counter[str]:
         """Returns how often a column has each text."""
-        place, counts = self._columns.index(column), Counter[str]()
+        position, counts = self._columns.index(column), Counter[str]()
         for labels, count in self._labels.items():
-            counts[written(labels[place])] += count
+            counts[written(labels[position])] += count
         return counts
 
     def shares_times(self, column: int) -> bool:
@@ -99,22 +99,22 @@ class LabelSurvey:
 
     def cycles(self, column: int) -> bool:
         """Returns whether a column's labels take turns, as those of polled sensors do."""
-        place = self._columns.index(column)
-        return takes_turns([(a.labels[place], b.labels[place]) for a, b in self._steps])
+        position = self._columns.index(column)
+        return takes_turns([(a.labels[position], b.labels[position]) for a, b in self._steps])
 
     def jumps(self, column: int) -> bool:
         """Returns whether some reading jumps with this label, and is steady under each."""
-        place = self._columns.index(column)
+        position = self._columns.index(column)
         for index in (i for i, each in enumerate(self._readings) if each != column):
             across, within, last = [], [], dict[Hashable, float]()
             for before, row in self._steps:
                 old, new = _number(before.readings[index]), _number(row.readings[index])
                 if old is None or new is None:
                     continue
-                last[row.key, before.labels[place]] = old
-                if before.labels[place] != row.labels[place]:
+                last[row.key, before.labels[position]] = old
+                if before.labels[position] != row.labels[position]:
                     across.append(abs(new - old))
-                if (own := last.get((row.key, row.labels[place]))) is not None:
+                if (own := last.get((row.key, row.labels[position]))) is not None:
                     within.append(abs(new - own))
             if across and within and median(across) > _JUMP * sorted(within)[len(within) * 9 // 10]:
                 return True
@@ -122,10 +122,10 @@ class LabelSurvey:
 
     def restarts(self, column: int) -> bool:
         """Returns whether the times turn back wherever a label changes, as in joined files."""
-        place = self._columns.index(column)
+        position = self._columns.index(column)
         directions: dict[bool, set[bool | None]] = {False: set(), True: set()}
         for a, b in self._steps:
-            directions[a.labels[place] != b.labels[place]].add(_rises(a.time, b.time))
+            directions[a.labels[position] != b.labels[position]].add(_rises(a.time, b.time))
         within, across = (it - {None} for it in directions.values())
         return bool(within and across) and within.isdisjoint(across)
 
@@ -133,8 +133,8 @@ class LabelSurvey:
         """Drops the columns that the ones before them determine, as an id does a name."""
         chosen, count, groups = [], 0, [0] * len(self._labels)
         for column in columns:
-            place, numbers = self._columns.index(column), dict[Hashable, int]()
-            pairs = zip(groups, (each[place] for each in self._labels), strict=True)
+            position, numbers = self._columns.index(column), dict[Hashable, int]()
+            pairs = zip(groups, (each[position] for each in self._labels), strict=True)
             groups = [numbers.setdefault(each, len(numbers)) for each in pairs]
             chosen += [column] * (len(numbers) > count)
             count = len(numbers)

@@ -17,7 +17,7 @@ _CORRECT: Final = FileAnswer(
 )
 
 
-def ways_on(plan: ImportPlan, remedies: Remedies) -> tuple[FileAnswer, ...]:
+def answers_for(plan: ImportPlan, remedies: Remedies) -> tuple[FileAnswer, ...]:
     """Returns `ImportPlan.answers`."""
     choices = []
     if plan.refusals and not plan.skip_refused:
