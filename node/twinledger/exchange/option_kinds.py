@@ -14,7 +14,7 @@ REPEATABLE: Final = ADDED_UP | {"time", "column", "table"}
 BY_KIND_OF_TABLE: Final = {
     "samples": (
         *("time", "twin", "twin_column", "series", "series_column", "value_column"),
-        *("tags", "quality", "good", "group_by", "convert", "start", "step", "intervals"),
+        *("tags", "quality", "good", "group_by", "convert", "start", "step", "intervals", "totals"),
     ),
     "registers": ("id", "model", "model_column", "relate"),
     "relationships": ("source_column", "name_column", "target_column", "relationship"),

@@ -22,7 +22,17 @@ from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
 from twinledger.exchange.questions import questions_of
-from twinledger.exchange.records import Gaps, Loss, Note, Record, Refusal, SampleRun, Tally, code_of
+from twinledger.exchange.records import (
+    Gaps,
+    Loss,
+    Note,
+    Record,
+    Refusal,
+    SampleRun,
+    Tally,
+    advised_options,
+    code_of,
+)
 from twinledger.exchange.tables import values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
@@ -150,7 +160,8 @@ class SampleSource:
         """Returns the samples as they are read if nothing is known about their series."""
         plain = self.plain if self.plain and not self.plain.has_small_times else None
         if isinstance(self._table, LedgerError):
-            if plain is None or (not self.as_text and _has_faulty_numbers(plain)):
+            has_totals = "totals" in advised_options(self._table)
+            if plain is None or has_totals or (not self.as_text and _has_faulty_numbers(plain)):
                 raise self._refusal(self._table)
             return plain
         if plain is not None:
@@ -188,7 +199,7 @@ class SampleSource:
                     mapping = replace(mapping, zone="UTC")
                 if is_literal:
                     table.blocks = partial(_literal, table.blocks)
-                    table.keeps_totals = True
+                    mapping = replace(mapping, totals="keep")
                 if has_one_time and not mapping.time:
                     columns = SampleReader(
                         table, mapping, None, self.series or "value"

@@ -21,6 +21,7 @@ _HELP: Final = {
     "decimal": ("CHAR", "The decimal mark: point or comma."),
     "header_row": ("N", "The line of the header, or 0 if there is none."),
     "parts": ("HOW", "If the heading changes within the file: join, apart or first."),
+    "totals": ("HOW", "For dated rows that may sum up others: skip or keep."),
     "time": ("COL", "The times. Twice for date and time of day; COL=end if 00:00 ends a day."),
     "time_format": ("FORMAT", "s, ms, us, ns, excel, dmy, mdy, or a pattern like %Y%m%d."),
     "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin, UTC or +01:00."),
@@ -61,7 +62,7 @@ _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FI
 OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
     *("header_row", "unit", "strip_units", "gap", "quality", "good", "table", "ignore"),
-    "convert",
+    *("convert", "totals"),
 )
 _SAVED: Final = "twinledger.cli.mapping"
 

@@ -86,6 +86,7 @@ class TableMapping:
     parts: str | None = None
     label: tuple[str, ...] = ()
     sum: tuple[str, ...] = ()
+    totals: str | None = None
 
     @classmethod
     def of(cls, options: Mapping[str, object]) -> "TableMapping":

@@ -18,6 +18,8 @@ from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.patterns import lazy_pattern
 
+PHRASES_MIN: Final = 12
+"""So many different phrases are remarks, and not a historian's words for faults."""
 _UNITS_KEPT: Final = 9
 _CELLS_MIN: Final = 4
 _PADDED: Final = lazy_pattern(r"0\d\d?|0+")
@@ -76,6 +78,8 @@ class Survey:
     begins_as_text: bool = False
     spellings: set[str] = field(default_factory=set)
     """Up to two of its numbers."""
+    phrases: set[str] = field(default_factory=set)
+    """Some of its texts that have several words and no digit."""
     code: tuple[int, str] | None = None
     version: tuple[int, str] | None = None
 
@@ -133,7 +137,7 @@ class TypeRules:
             if words > numbers + booleans or (survey.likely_code and not self._table.separator):
                 return Kind.WORD
         elif (
-            subject.is_state
+            (subject.is_state or len(survey.phrases) >= PHRASES_MIN)
             and words > numbers
             and not subject.is_quantity
             and self._style is Style.SAMPLES

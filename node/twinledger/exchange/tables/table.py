@@ -81,7 +81,6 @@ class Table:
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
         has_added_column: Whether its last column holds times that are no cells of the file.
         below_header: All rows of its heading below the names, such as units and types.
-        keeps_totals: Whether a row with a time is a sample even if it sums up others.
     """
 
     name: str
@@ -97,7 +96,6 @@ class Table:
     is_encoding_assumed: bool = False
     has_added_column: bool = False
     below_header: Sequence[Sequence[Any]] = ()
-    keeps_totals: bool = False
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.

@@ -24,7 +24,7 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.surveys import Style, Subject, Survey, TypeRules
+from twinledger.exchange.tables.surveys import PHRASES_MIN, Style, Subject, Survey, TypeRules
 from twinledger.exchange.tables.table import Table, listed, quoted
 from twinledger.exchange.tables.text.wrappers import with_invisible
 from twinledger.inputs.findings import Weight
@@ -354,6 +354,8 @@ class ValueReader:
                 survey.with_unit += count if numeral.unit else 0
                 survey.loose += count * is_loose_number(text)
                 self._rules.add_numeral(survey, numeral, (line_of[cell], cell))
+            elif len(survey.phrases) < PHRASES_MIN and " " in text and not re.search(r"\d", text):
+                survey.phrases.add(text)
 
     def _representative(self, cells: Sequence[Any]) -> list[Any]:
         """Returns the cell that best shows the decimal mark; none unless all are plain numbers."""

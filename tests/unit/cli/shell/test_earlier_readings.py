@@ -1,11 +1,15 @@
 """What an earlier release recorded from a file can still be proven with that file."""
 
+from dataclasses import replace
+
 import pytest
 
+from tests.support.ledger.refusals import refused
 from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.inputs.times import parse_time
+from twinledger.ledger.errors import Code
 
 DAYS = "2026-03-14", "2026-03-15"
 TIMES_US = [parse_time(each)[0] for each in DAYS]
@@ -33,10 +37,13 @@ def test_the_reading_of_an_earlier_release_is_still_found(text, values):
     assert (TIMES_US, values) in [(it.times_us, it.values) for it in source.earlier_readings()]
 
 
-def test_a_total_that_was_recorded_as_a_sample_is_still_found():
+@pytest.mark.parametrize("mark", ";,")
+def test_a_total_that_was_recorded_as_a_sample_is_still_found(mark):
     rows = "".join(f"{DAYS[0]} 08:0{i};2\n" for i in range(6))
-    source = SampleSource("a", f"time;v\n{rows}{DAYS[0]};12\n".encode())
-    assert source.usual().values == [2] * 6
+    source = SampleSource("a", f"time;v\n{rows}{DAYS[0]};12\n".replace(";", mark).encode())
+    with refused(Code.BAD_REQUEST, "--totals skip"):
+        source.usual()
+    assert replace(source, mapping=TableMapping(totals="skip")).usual().values == [2] * 6
     assert [2] * 6 + [12] in [it.values for it in source.earlier_readings()]
 
 

@@ -121,3 +121,9 @@ def test_a_time_format_does_not_make_tags_times(tmp_path):
 def test_the_zone_of_the_machine_is_refused(tmp_path):
     with refused(Code.BAD_REQUEST, "--zone takes"):
         read(tmp_path, "time,a\n2026-03-01 08:00,1\n", twin="p", zone="localtime")
+
+
+def test_a_section_of_dated_settings_is_no_data(tmp_path):
+    settings = "[Info]\nName,Kind,Start time,Digits\n" + "pH,probe,2026-03-01T08:00Z,2\n" * 2
+    rows = "".join(f"2026-03-14T08:0{n}Z,{n}\n" for n in range(6))
+    assert read(tmp_path, f"{settings}[Data]\ntime,pH\n{rows}", twin="p").values == [*range(6)]

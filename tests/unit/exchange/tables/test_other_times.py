@@ -4,8 +4,6 @@ import pytest
 
 from tests.support.exchange.tables import read
 from twinledger.exchange.questions import FileAmbiguous
-from twinledger.exchange.tables.table import Block, Table
-from twinledger.exchange.tables.times.totals import without_totals
 
 PAIR = "2026-03-{0},10:{1:02}"
 WHOLE = "2026-03-{0} 10:{1:02}"
@@ -94,13 +92,6 @@ def test_a_date_without_a_clock_is_refused_only_with_readings(table):
     assert reading.refused_lines == [27]
 
 
-def test_a_last_row_that_spans_all_others_is_a_total(table):
-    rows = [f"2026-03-{a},2026-03-{b},{b - a}" for a, b in ((14, 15), (15, 16), (14, 16))]
-    assert table("From,To,a", *rows).values == [1, 1]
-    named = map(",".join, zip(rows, "xxy", strict=True))
-    assert table("From,To,a,Meter", *named, group_by="Meter").values == [1, 1, 2]
-
-
 def test_an_autumn_hour_that_is_written_once_can_be_kept(table):
     lines = "time,a", *(f"2025-10-26 0{n}:30,{n}" for n in (1, 2, 3))
     assert table(*lines, zone="Europe/Berlin").refused_lines == [3]
@@ -161,11 +152,3 @@ def test_an_empty_time_is_no_matter_of_its_format(table):
 def test_hours_count_from_the_date_in_a_title(table):
     lines = "2017-11-04 Output", "Hour,a,b", *(f"{n},1.5,2" for n in range(1, 25))
     assert next(answered(table, *lines)).series["p a"][-1][0] == "2017-11-05T00:00:00Z"
-
-
-@pytest.mark.parametrize("cut", [2, 3])
-def test_a_total_is_found_wherever_the_blocks_end(cut):
-    rows = [*enumerate([f"2026-03-1{a}", f"2026-03-1{b}", "1"] for a, b in ("45", "56", "46"))]
-    blocks = Block.of(rows[:cut], 3), Block.of(rows[cut:], 3)
-    rest, _ = without_totals(Table("t", ["From", "To", "a"], lambda: iter(blocks)), blocks[0])
-    assert [line for it in rest.blocks() for line in it.lines] == [0, 1]

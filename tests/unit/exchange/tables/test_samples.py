@@ -145,3 +145,9 @@ def test_what_twinledger_writes_is_read_exactly(tmp_path, values):
 def test_the_mirrors_export_gives_its_values_alone(tmp_path):
     text = f'"time","time_us","value","version","authors"\r\n{T1},1,"\'=on",2,"u/a"\r\n'
     assert read(tmp_path, text, twin="p", series="s").series == {"p s": [(T1, "=on")]}
+
+
+def test_one_number_among_many_remarks_is_a_text(tmp_path):
+    cells = ["34", *(f"bread with {it}" for it in "abcdefghijkl")]
+    text = "time,meal\n" + "".join(f"2026-03-14T08:{n:02}Z,{it}\n" for n, it in enumerate(cells))
+    assert read(tmp_path, text, twin="p").values == cells

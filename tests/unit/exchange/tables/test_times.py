@@ -138,3 +138,12 @@ def test_an_unusable_option_is_refused(tmp_path, options):
 def test_only_times_with_an_offset_are_said_to_ignore_the_zone(tmp_path, rows, is_said):
     reading = read(tmp_path, f"Time,Temp\n{rows}", twin="p", zone="Europe/Berlin", time="Time")
     assert ("times have their own offset" in reading.notes[0]) == is_said
+
+
+def test_empty_rows_in_springs_skipped_hour_are_gaps_although_they_name_their_meter(tmp_path):
+    readings = {"01:30": 1, "02:00": "", "02:30": "", "03:00": 2}
+    text = "time,ESIID,a\n" + "".join(
+        f"2026-03-29 {t},10443720,{it}\n" for t, it in readings.items()
+    )
+    reading = read(tmp_path, text, twin="p", zone="Europe/Berlin")
+    assert (len(reading.series["p a"]), reading.refusals) == (2, [])

@@ -3,11 +3,23 @@
 import pytest
 
 from tests.support.exchange.tables import read
+from tests.support.ledger.refusals import refused
+from twinledger.exchange.tables.text import delimited
+from twinledger.ledger.errors import Code
 
 
-@pytest.fixture
-def values(tmp_path):
-    return lambda *lines: read(tmp_path, "\n".join(lines) + "\n", twin="p", zone="UTC").values
+@pytest.fixture(params=[150, 2**20], ids=["small blocks", "one block"])
+def values(request, tmp_path, monkeypatch):
+    monkeypatch.setattr(delimited, "_BLOCK_CHARACTERS", request.param)
+    return lambda *lines, **options: (
+        read(tmp_path, "\n".join(lines) + "\n", twin="p", zone="UTC", **options).values
+    )
+
+
+def skipping(values, *lines, **options):
+    with refused(Code.FILE_AMBIGUOUS, "--totals skip"):
+        values(*lines, **options)
+    return values(*lines, **options, totals="skip")
 
 
 def period(start, end, value):
@@ -19,7 +31,7 @@ def period(start, end, value):
 def test_a_period_that_spans_its_neighbours_is_a_total(values, position, order):
     rows = [period(n, n + 1, n) for n in range(1, 6)]
     rows.insert(position, period(1, 4, 6))
-    assert values("Start,End,kWh", *rows[::order]) == [1, 2, 3, 4, 5][::order]
+    assert skipping(values, "Start,End,kWh", *rows[::order]) == [1, 2, 3, 4, 5][::order]
 
 
 def test_periods_that_only_start_together_are_readings(values):
@@ -34,9 +46,27 @@ def day(number):
 @pytest.mark.parametrize("total", ["2026-03-{} 23:59,Total,10", "2026-03-{},,10"])
 def test_marked_rows_that_add_up_are_totals(values, total, order):
     rows = [*day(14), total.format(14), *day(15), total.format(15)]
-    assert values("time,remark,kWh", *rows[::order]) == [1, 2, 3, 4][::order] * 2
+    assert skipping(values, "time,remark,kWh", *rows[::order]) == [1, 2, 3, 4][::order] * 2
 
 
 def test_midnights_without_a_clock_are_readings_although_one_equals_a_sum(values):
-    rows = [*day(14), "2026-03-15,,10", *day(15), "2026-03-16,,7"]
-    assert values("time,remark,kWh", *rows) == [1, 2, 3, 4, 10, 1, 2, 3, 4, 7]
+    rows = [it for n in (14, 15, 16, 17) for it in (*day(n), f"2026-03-{n + 1},,{n - 4}")]
+    assert len(values("time,remark,kWh", *rows)) == len(rows)
+
+
+def test_one_total_that_does_not_add_up_makes_no_readings_of_the_others(values):
+    lines = "time,remark,kWh", *day(14), "2026-03-14,,10", *day(15), "2026-03-15,,19"
+    assert sum(skipping(values, *lines)) == 20
+    assert sum(values(*lines, totals="keep")) == 49
+
+
+def test_a_longer_period_of_another_series_is_a_reading(values):
+    rows = period(0, 2, "1,50"), period(0, 1, "2,7"), period(1, 2, "2,8")
+    assert values("Start,End,Room,kWh", *rows, group_by="Room") == [50, 7, 8]
+    rows = period(0, 2, "50,"), period(0, 1, ",7"), period(1, 2, ",8")
+    assert values("Start,End,Gas,Power", *rows) == [50, 7, 8]
+
+
+def test_each_of_many_meters_may_have_a_total(values):
+    rows = [period(a, b, f"M{n},{b - a}") for n in range(120) for a, b in ((0, 1), (1, 2), (0, 2))]
+    assert skipping(values, "Start,End,Meter,kWh", *rows, group_by="Meter") == [1] * 240

@@ -29,8 +29,11 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import HEAD_ROWS, Row, folded
 from twinledger.exchange.tables.time_headers import TIME_HEADER, names_time
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
 TITLE_ROWS_MAX: Final = 3000
+_SECTION: Final = lazy_pattern(r"\[[\w ]{1,40}\]")
+_DATA_SECTION: Final = lazy_pattern(r"(?i)\[(?!meta)\w{0,20}data\d?\]")
 EXPORTED_COLUMNS: Final = ("id", "model", "owner", "retired", "successor")
 
 
@@ -60,7 +63,8 @@ def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Headi
     ):
         heading = _of_register(head, mapping)
     else:
-        while not _ends_in_data(head) and len(head) < TITLE_ROWS_MAX:
+        has_sections = _SECTION.fullmatch(" ".join(head[0].filled))
+        while (has_sections or not _ends_in_data(head)) and len(head) < TITLE_ROWS_MAX:
             if not (more := list(islice(rest, HEAD_ROWS))):
                 break
             head += more
@@ -93,6 +97,17 @@ def _ends_in_data(head: Sequence[Shape]) -> bool:
     last = Counter(each.anchor for each in head[-HEAD_ROWS // 4 :])
     anchor, count = last.most_common(1)[0]
     return anchor not in (None, Anchor(NUMBER, 1)) and count > HEAD_ROWS // 5
+
+
+def _data_section(head: Sequence[Shape]) -> int:
+    """Returns the index of a line such as [Data] below lists of dated settings; else 0."""
+    for index, row in enumerate(head if _SECTION.fullmatch(head[0].label) else ()):
+        if TIME in row.forms[:2] and NUMBER in row.forms:
+            break
+        if _DATA_SECTION.fullmatch(row.label):
+            is_dated = any(it.forms.startswith(TIME) for it in head[index:][:HEADING_ROWS_MAX])
+            return index if is_dated and 2 * index < len(head) else 0
+    return 0
 
 
 def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
@@ -150,13 +165,14 @@ def _of_register(head: Sequence[Shape], mapping: TableMapping) -> Heading:
 
 def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Heading:
     start = bool(mapping.header_row)
-    if not (data := find_data(head[start:])):
+    skipped = start or _data_section(head)
+    if not (data := find_data(head[skipped:])):
         if mapping.header_row == 0:
             return _heading(head, None, 0)
         named = (i for i, row in enumerate(head) if names_a_column(row.texts, mapping))
         index = 0 if start else next(named, 0)
         return _heading(head, index, index + 1)
-    sure, anchor = data[0] + start, data[1]
+    sure, anchor = data[0] + skipped, data[1]
     above = Above(head, sure, anchor)
     header = above.header(name, mapping) if mapping.header_row is None else 0 if start else None
     first = above.first_data(header)

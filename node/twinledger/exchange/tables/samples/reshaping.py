@@ -3,11 +3,11 @@
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.side_by_side import stacked
+from twinledger.exchange.tables.samples.totals import without_totals
 from twinledger.exchange.tables.table import Block, Table, first_block
 from twinledger.exchange.tables.times.day_sections import with_dates
 from twinledger.exchange.tables.times.elapsed import started
 from twinledger.exchange.tables.times.intervals import unfolded
-from twinledger.exchange.tables.times.totals import without_totals
 
 
 def reshaped(
@@ -23,5 +23,5 @@ def reshaped(
     if result is table:
         result, mapping = with_dates(table, first, mapping)
     if result is table:
-        return *without_totals(table, first), mapping
+        return *without_totals(table, first, mapping, doubts), mapping
     return result, first_block(result), mapping

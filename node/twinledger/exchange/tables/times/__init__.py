@@ -4,5 +4,5 @@ Read in this order: ``time_columns`` (where the times are), ``reader``, ``time_p
 ``time_numbers``, ``date_order`` and ``midnights`` (what the cells mean), ``local_clocks`` with
 ``stated_zones`` and ``zones`` (the zone), and the steps that reshape a table: ``elapsed`` with
 ``titles`` (tables without dates), ``day_sections`` (a date once a day) and ``intervals`` with
-``interval_headers`` (a day in each row). ``totals`` leaves out a row that spans all others.
+``interval_headers`` (a day in each row).
 """

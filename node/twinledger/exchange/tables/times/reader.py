@@ -68,6 +68,8 @@ EARLY_TIME: Final = advising(
 _NUMBER: Final = lazy_pattern(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
 _MICROSECONDS: Final = lazy_pattern(r"[1-9]\d{14,15}", re.ASCII)
 """From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
+_NAME: Final = lazy_pattern(r"\d{8,}|[^\W\d].*")
+_NEIGHBOURS: Final = 20
 _CHARACTERS_MAX: Final = 200
 _SETBACK_US: Final = range(9 * HOUR_US, DAY_US)
 _SPRINGS_MAX: Final = 50
@@ -162,9 +164,21 @@ class TimeReader:
             dates = {*self._columns} - {*clocks} if clocks else ()
             cells_at = enumerate(map(written, block.row(index)[1]))
             return all(not it or (i in dates and looks_like_time(it)) for i, it in cells_at)
-        cells = (written(block.columns[each][index]).lower() for each in self._values)
+        cells = self._readings(block, index)
         zeros = "0.," if cause is BEYOND_DAY else ""
         return all(each.strip(zeros) in GAPS_AMONG_NUMBERS for each in cells)
+
+    def _readings(self, block: Block, index: int) -> list[str]:
+        """Returns a row's values, without its end and the names that its neighbours have too."""
+        near = slice(max(0, index - _NEIGHBOURS), index + _NEIGHBOURS)
+        cells = {it: written(block.columns[it][index]).lower() for it in self._values}
+        names = {
+            column
+            for column, cell in cells.items()
+            if clock_of(cell)
+            or (_NAME.fullmatch(cell) and len({*block.columns[column][near]}) == 1)
+        }
+        return [it for column, it in cells.items() if column not in names] or [*cells.values()]
 
     def read(self, block: Block) -> Times:
         """Returns the times of a block's rows."""
@@ -227,6 +241,8 @@ class TimeReader:
             return NO_DAY, text
         for column in self._parts.clock_columns[:1] if cause is NO_TIME else ():
             cell = written(block.columns[column][index])
+            if not cell:
+                return EMPTY_TIME, ""
             if cell[:3].isalpha() or looks_like_time(NO_DATE.sub("", cell)):
                 return NO_CLOCK, cell
         return cause, text
@@ -236,8 +252,7 @@ class TimeReader:
         skipped = {
             clocks_us[index] or 0: index
             for index, (cause, _) in times.faults.items()
-            if cause is SKIPPED_TIME
-            and any(numeral_of(written(block.columns[it][index])) for it in self._values)
+            if cause is SKIPPED_TIME and any(map(numeral_of, self._readings(block, index)))
         }
         firsts_us = {it // DAY_US: it for it in sorted(skipped, reverse=True)}.values()
         for first_us in sorted(firsts_us)[:_SPRINGS_MAX]:

@@ -43,6 +43,9 @@ OPTIONS: Final = {
     "series_column": _Option("Column of series"),
     "group_by": _Option("Columns that name sensors"),
     "parts": _Option("If the heading changes", "join, apart or first"),
+    "totals": _Option(
+        "Rows that may be totals", "", {"": "Ask", "skip": "Leave out", "keep": "Record"}
+    ),
     "convert": _Option("Convert to one unit", "Power=kW"),
     "value_column": _Option("Column of values"),
     "column": _Option("Only these columns", "Temp, or Temp=temperature to rename it"),
