@@ -116,6 +116,7 @@ class SampleRun:
         texts: The cell of each sample, if the file's cells have no types.
         sensor: The header and the name of each column that names one sensor in all rows. The
             header is empty for a serial number in a title.
+        column: What --unit calls the series, if it has a unit.
     """
 
     file: str
@@ -128,6 +129,7 @@ class SampleRun:
     unit: str = ""
     texts: Sequence[str] = field(default=(), compare=False)
     sensor: tuple[tuple[str, str], ...] = field(default=(), compare=False)
+    column: str = field(default="", compare=False)
 
 
 RUN_SAMPLES_MAX = 100_000

@@ -114,6 +114,16 @@ def is_mere_word(unit: str) -> bool:
     return unit.endswith("}")
 
 
+def of_title(symbol: str) -> str:
+    """Returns a title's unit as a mere word that may be meant for another column."""
+    return Mark.LABEL + "{{" + symbol + "}}"
+
+
+def is_of_title(unit: str) -> bool:
+    """Returns whether a unit is a result of `of_title`."""
+    return unit.endswith("}}")
+
+
 def beyond_name(name: str, unit: str) -> str:
     """Returns no unit if it is a mere word of the value's own name, as in `engine_hours`."""
     if re.fullmatch("[kMGmh][A-Z][A-Za-z]{0,3}", name) and not name.isupper():

@@ -67,6 +67,7 @@ volt ACV DCV, ampere ACA DCA, millibar mbars mBars, percent vol-% Vol-% Vol.-% v
 kiloampere kA, milliampereHour mAh, voltAmpere VA, kilovoltAmpere kVA,
 megavoltAmpere MVA, voltAmpereReactive var VAr, kilovoltAmpereReactive kvar kVAr kVAR,
 kilovoltAmpereReactiveHour kvarh kVArh, ohm Ω Ohm, megahertz MHz, millilitre mL, gallon gal,
+hectolitre hl hL,
 gallonPerMinute gpm GPM, cubicFootPerMinute cfm CFM, milePerHour mph, knot kn,
 metrePerSecondSquared m/s2, degreeOfArc ° deg, radian rad, revolutionPerMinute RPM 1/min U/min,
 percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wattPerSquareMetre W/m2

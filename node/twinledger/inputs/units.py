@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
-from twinledger.inputs.headers import OR, is_mere_word, may_be_label, unit_under
+from twinledger.inputs.headers import OR, is_mere_word, is_of_title, may_be_label, unit_under
 from twinledger.inputs.temperatures import KELVIN_MIN, Mark, split_mark
 from twinledger.inputs.unit_names import SIZES, ZEROS, bare_symbol, read_unit
 from twinledger.ledger.canonical import CanonicalValue
@@ -30,6 +30,7 @@ _LOOSE: Final = {
 }
 """Symbols of other units that people also write for a model's own."""
 _LABEL_OR_UNIT: Final = "{0} in its heading may be a label or a unit; state the unit with --unit"
+_IN_TITLE: Final = "a title names {0}, but does not say for which columns"
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
@@ -120,10 +121,26 @@ def _is_label(unit: str, model_unit: str) -> bool:
 
 
 def _without_labels(unit: str, model_unit: str) -> str:
-    """Of several mere words, the model's own unit wins."""
+    """Of several mere words, the model's own unit wins, but not among those of titles."""
     units = [it for it in unit.split(OR) if not _is_label(it, model_unit)]
+    if units and all(map(is_of_title, units)):
+        return min(units, key=lambda it: _stated_conversion(it, model_unit) is SAME)
     own = (it for it in units if is_mere_word(it) and read_unit(it) == model_unit)
     return next(own, OR.join(units))
+
+
+@lru_cache(maxsize=1024)
+def is_unstated(unit: str, model_unit: str) -> bool:
+    """Returns whether a file has at most mere words for a unit, none of the model's quantity."""
+    return not unit or (is_mere_word(unit) and not _without_labels(unit, model_unit))
+
+
+@lru_cache(maxsize=1024)
+def uncertain_unit(unit: str, model_unit: str) -> str:
+    """Returns the symbol that would be converted if it were surely meant; else an empty text."""
+    mark, bare = split_mark(_without_labels(unit, model_unit))
+    is_open = mark is Mark.LABEL and conversion(bare, model_unit) not in (None, SAME)
+    return bare_symbol(bare) if is_open else ""
 
 
 @lru_cache(maxsize=1024)
@@ -163,8 +180,9 @@ def converted(
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise LedgerError(Code.UNIT_MISMATCH, f"only a number can be converted to {model_unit}")
     if value < _doubted_below(unit, model_unit):
-        question = _LABEL_OR_UNIT if Mark.LABEL in unit else _WHICH_TEMPERATURE
-        reason = question.format(bare_symbol(_without_labels(unit, model_unit)))
+        stated = _without_labels(unit, model_unit)
+        question = _LABEL_OR_UNIT if Mark.LABEL in stated else _WHICH_TEMPERATURE
+        reason = (_IN_TITLE if is_of_title(stated) else question).format(bare_symbol(stated))
         if doubt is None:
             raise LedgerError(Code.UNIT_MISMATCH, reason)
         doubt(reason)

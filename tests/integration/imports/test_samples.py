@@ -395,3 +395,30 @@ def test_a_titles_unit_that_names_no_column_is_not_taken_for_the_models(file, le
     for harmless in ("Unit: °C", "Unit: kWh"):
         name = file(harmless, "time,AirT,Dew", f"{AT},50,40")
         assert ledger.imports.plan(name, **options).new.samples == 1
+
+
+def test_both_readings_of_an_uncertain_unit_are_offered(file, ledger, oven):
+    for lines, column, options in (
+        (["time,T", f"{AT},212"], "T", {"twin": "unsure", "rename": ["T=temp"]}),
+        (["Tag,L", "unsure,212"], "limit", {"id": "Tag", "rename": ["L=limit"]}),
+    ):
+        name = file("Oven log - deg F", *lines)
+        plan = ledger.imports.plan(name, model=oven, **options)
+        assert "no unit was found" not in str(plan)
+        for answer, unit in zip(plan.answers[:2], ("degF", "degreeCelsius"), strict=True):
+            assert [*answer.options["unit"]] == [f"{column}={unit}"]
+            assert not ledger.imports.plan(name, model=oven, **options, **answer.options).refusals
+
+
+def test_a_registers_plan_says_which_unit_it_takes(file, ledger, oven):
+    for title, note in (("Limit in °F", "limit is converted"), ("Ovens", "assumed: limit")):
+        name = file(title, "Tag,limit", "titled,212")
+        assert note in str(ledger.imports.plan(name, id="Tag", model=oven))
+
+
+def test_a_plan_names_a_series_as_its_user_will_see_it(file, ledger, oven):
+    Path("logs").mkdir()
+    file("time,milk", f"{AT},1", name="logs/vat.csv")
+    options = {"twin": "vat", "combine": "apart"}
+    assert "vat milk" in str(ledger.imports.plan("logs", **options))
+    assert "vat milk is not defined" in str(ledger.imports.plan("logs", model=oven, **options))

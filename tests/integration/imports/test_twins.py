@@ -180,7 +180,7 @@ def test_a_register_completes_a_twin_that_samples_created_and_both_plans_name_th
     file, ledger
 ):
     samples = ledger.imports.plan(file("time,flow", "2026-03-01T08:00:00Z,1"), twin="early")
-    assert "add --model now" in str(samples)
+    assert "a free label cannot be added later" in str(samples)
     ledger.imports.run(samples)
     plan = ledger.imports.plan(file("Tag,Type,kW", "early,Blower,3"), id="Tag", model_column="Type")
     assert [*plan.losses.values()] == [1]

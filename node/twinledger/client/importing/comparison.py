@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.client.importing.accounts import Accounts
 from twinledger.client.importing.corrections import PlannedCorrections
-from twinledger.client.importing.findings import Problems
+from twinledger.client.importing.findings import Problems, cause_and_detail
 from twinledger.client.importing.lookups import ModelLibrary
 from twinledger.client.importing.naming import is_defined, rename_advice, renames
 from twinledger.client.importing.plan import TWO_VALUES, OnConflict
@@ -35,9 +35,9 @@ from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.unit_names import is_temperature
-from twinledger.inputs.units import converted_at, unit_note
+from twinledger.inputs.units import converted_at, is_unstated, uncertain_unit, unit_note
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import first_few
@@ -159,6 +159,12 @@ class Comparison:
         try:
             return self._fitted(model, slot, (path, name), value, entry)
         except LedgerError as error:
+            if model and error.code is Code.UNIT_MISMATCH:
+                cause, above = cause_and_detail(error)[0], path.removesuffix(name)
+                for key, unit in entry.units.items():
+                    if isinstance(unit, str) and is_defined(model, slot, above + key):
+                        column = self.staging.naming.header(key)
+                        self.offer_units(cause, column, unit, model.unit_of(slot, above + key))
             if not (model and entry.is_from_table) or is_defined(model, slot, path):
                 raise
             values = entry.reported if isinstance(entry, TwinEntry) else entry.properties
@@ -187,6 +193,9 @@ class Comparison:
             is_guess = entry.is_from_table and isinstance(value, int | float | Timestamp)
             text = entry.texts.get(name) or str(value) if is_guess else ""
             value = model.fit(slot, path, value, text=text)
+            unit = model.unit_of(slot, path) if is_guess and path not in self._assumed_units else ""
+            if unit and is_unstated(str(units or ""), unit):
+                self.assume_unit(path, unit)
         if type(value) in (list, dict):
             check_positions(value)
         return value
@@ -224,6 +233,12 @@ class Comparison:
         """Has the plan say that numbers without a unit are taken to be in their model's."""
         self._assumed_units[path] = model_unit
 
+    def offer_units(self, cause: str, column: str, unit: str, model_unit: str) -> None:
+        """Has the plan offer both readings of a column whose unit is uncertain."""
+        if symbol := uncertain_unit(unit, model_unit):
+            self.remedies.offer(cause, "unit", [f"{column}={symbol}"])
+            self.remedies.offer(cause, "model_unit", [f"{column}={model_unit}"])
+
     def unit_notes(self) -> Iterator[str]:
         """Yields a line for all units that only the files have, and one for the reverse."""
         if dropped := self._dropped_units:
@@ -241,7 +256,7 @@ class Comparison:
 
     def with_label_advice(self, cause: str, twin_id: str) -> str:
         """Adds the way out to the cause of a refusal by a model that the file may not mean."""
-        if twin_id not in self.types:
+        if twin_id not in self.types or code_of(cause) is Code.UNIT_MISMATCH:
             return cause
         options = " ".join([*advised_options(cause), "label"])
         whole = advising(f"{cause}; {label_advice(self.types[twin_id])}", options, code_of(cause))

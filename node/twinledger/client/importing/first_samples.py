@@ -20,7 +20,10 @@ from twinledger.ledger.untrusted import printable
 def first_samples(comparison: Comparison) -> Iterator[str]:
     """Yields a table, unless the plan's example of a row says as much."""
     staging = comparison.staging
-    if [each.unit for each in staging.first_runs.values()] in ([], [""]):
+    runs = [*staging.first_runs.values()]
+    if not runs[1:] and all(
+        not run.unit and any(f"   {run.series} = " in it for it in staging.notes) for run in runs
+    ):
         return
     is_one_twin = len({twin_id for twin_id, _ in staging.first_runs}) == 1
     rows = [("SERIES", "UNIT", "FIRST VALUES", "FIRST TIME")]

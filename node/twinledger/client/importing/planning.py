@@ -74,7 +74,7 @@ _TURN: Final = 100
 """After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
-_UNTYPED: Final = " (for a type such as Pump, add --model now)"
+_UNTYPED: Final = " (a free label cannot be added later; for a type such as Pump, add --model)"
 _RULE_ON_ROUTE: Final = (
     "a rule rejects a migrated twin, which has no properties until it has its present model;"
     " disable the rule (docs/rules.md), import, and accept it again"

@@ -44,7 +44,7 @@ from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import may_be_label
 from twinledger.inputs.unit_names import bare_symbol, read_unit
-from twinledger.inputs.units import SAME, quoted_unit, to_model
+from twinledger.inputs.units import SAME, is_unstated, quoted_unit, to_model
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
@@ -119,7 +119,9 @@ class SampleComparison:
         model_unit = model.unit_of(Slot.SERIES, series.path) if model else ""
         for unit in series.units:
             comparison.note_unit(series.path, unit, model_unit)
-        if model_unit and series.lacks_unit:
+        if model_unit and (
+            series.lacks_unit or any(is_unstated(it, model_unit) for it in series.units)
+        ):
             comparison.assume_unit(series.path, model_unit)
         as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
         as_written &= series.twin_id not in comparison.staging.routes
@@ -186,7 +188,8 @@ class SampleComparison:
         advice = "--rename COL=NAME renames a column, and --ignore leaves it out"
         own = [options[header]] if header in options else []
         advice = rename_advice(own) if own else advice
-        cause = advising(f"{error.detail}; {advice}", "rename ignore", error.code)
+        detail = error.detail.replace(f" {series.path} ", f" {path_name(series.path)} ", 1)
+        cause = advising(f"{detail}; {advice}", "rename ignore", error.code)
         self._comparison.remedies.offer(cause, "rename", own)
         return self._comparison.with_label_advice(cause, series.twin_id)
 
@@ -269,6 +272,7 @@ class SampleComparison:
                 names = twin_name(series.twin_id), path_name(series.path)
                 cells = sample_cells(*names, hour.times_us[index], value)
                 position, (cause, _) = self._position(hour, index), cause_and_detail(error)
+                self._comparison.offer_units(cause, series.column or names[1], unit, model_unit)
                 self._refuse(position, cause, value_text(value), cells)
         return selected(hour, fitting)
 

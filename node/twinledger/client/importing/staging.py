@@ -37,7 +37,6 @@ from twinledger.exchange.records import (
 )
 from twinledger.exchange.tables.asking.remedies import Remedies
 from twinledger.inputs.findings import Finding, Weight
-from twinledger.inputs.headers import is_mere_word
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS
 from twinledger.ledger import escapes
@@ -68,6 +67,7 @@ class StagedSeries:
     is_from_ledger: bool = False
     units: tuple[str, ...] = ()
     lacks_unit: bool = False
+    column: str = ""
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -265,7 +265,8 @@ class Staging:
                 raise LedgerError(Code.FILE_TOO_LARGE, f"{series} has over {_UNITS_MAX} units")
         series.is_from_ledger |= run.is_from_ledger
         if not run.is_from_ledger:
-            series.lacks_unit |= not run.unit or is_mere_word(run.unit)
+            series.lacks_unit |= not run.unit
+            series.column = series.column or run.column
             if key not in self.first_runs and len(self.first_runs) < _FIRST_RUNS_MAX:
                 self.first_runs[key] = _part(run, [*range(len(run.lines))[:_FIRST_VALUES]])
         self.sample_count += len(run.lines)

@@ -84,7 +84,7 @@ class TwinComparison:
             cause, detail = refusal.args
         except LedgerError as error:
             cause, detail = cause_and_detail(error)
-            if error.code in (Code.MODEL_VIOLATION, Code.UNIT_MISMATCH):
+            if error.code is Code.MODEL_VIOLATION:
                 cause = comparison.with_label_advice(cause, twin_id)
         else:
             return Fate.PRESENT if twin and not (route and route.is_resumed) else Fate.NEW

@@ -3,13 +3,15 @@
 import re
 from collections.abc import Generator, Iterable, Iterator, Mapping
 from itertools import pairwise
+from pathlib import PurePath
 from typing import Final, Literal
 
 from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
-from twinledger.exchange.records import Gaps, Note, Record, SampleRun
+from twinledger.exchange.records import Gaps, Note, Record, RelationshipEntry, SampleRun, TwinEntry
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.asking.siblings import only_answers, read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.quantities import SharedParts
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -19,7 +21,9 @@ _MONTH: Final = (
     r"|sep(tember)?|oct(ober)?|nov(ember)?|dec(ember)?)(?![a-z])"
 )
 _DATE: Final = (
-    r"(?i)(?<!\d)(?:YEAR(?:([-_./]?)(?:0[1-9]|1[0-2])(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)"
+    r"(?i)(?<!\d)(?:YEAR(?:[-_. ]?[CK]?W[0-5]\d|([-_./]?)(?:0[1-9]|1[0-2])(?:\1[0-3]\d)?)?"
+    r"|[0-3]\d([-_.])[0-3]\d\2YEAR"
+    rf"|(?<![a-z])(?:0[1-9]|1[0-2])[-_.]YEAR(?![-_./ ]?(?:[CKWQ]{{0,2}}\d|{_MONTH})))"
     rf"(?!\d)|{_MONTH}"
 )
 _ANY_YEAR: Final = r"(?:19|20)\d\d"
@@ -48,6 +52,7 @@ class Combination:
         spans: dict[tuple[str, str], dict[str, tuple[int, int]]] = {}
         is_apart = combine == "apart"
         may_mix = is_apart or (not combine and (self._mapping.twin or self._kind == "sheet"))
+        parts = SharedParts(self._name, self._kind, self._mapping)
         for table in self._readers:
             prefix = (yield from self._prefix(table)) if is_apart and table else ""
             for record in self._read(table):
@@ -59,6 +64,8 @@ class Combination:
                         by_table[table] = min(times_us), max(times_us)
                         if self._kind == "sheet":  # at once, since a trial reading ends early
                             self._check_one_sensor(record.series, by_table, is_apart=is_apart)
+                elif count > 1 and isinstance(record, TwinEntry | RelationshipEntry):
+                    parts.check(table, record)
                 yield record
         for (_, series), by_table in spans.items():
             self._check_one_sensor(series, by_table, is_apart=is_apart)
@@ -73,6 +80,8 @@ class Combination:
                 has_serial = "" in dict(record.sensor)
                 break
             yield Gaps(0)  # the caller may have been cancelled
+        package = PurePath(self._name).name  # packing a folder puts its name before each file's
+        table = re.sub(f"^(({re.escape(package)}|{re.escape(_stem(package))})/)+", "", table)
         # Alone, a year may be the number of a room.
         keeps_year = not (has_serial or re.search(_MONTH, table.lower()))
         name = re.sub(

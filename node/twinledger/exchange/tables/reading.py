@@ -11,7 +11,7 @@ from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Note, Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
-from twinledger.exchange.tables.asking.untimed import asking_for_names
+from twinledger.exchange.tables.asking.untimed import ask_for_names, asking_for_names
 from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.samples.reader import SampleReader
@@ -57,7 +57,10 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
 def _read_sheets(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
         book = sheets.Workbook(path, name, mapping.encoding)
-        chosen = book.with_data(mapping) or [book.chosen(None, book.filled)]
+        if not (chosen := book.with_data(mapping)):
+            for sheet in book.possible_registers(mapping):
+                ask_for_names(partial(book.table, sheet), mapping)
+            chosen = [book.chosen(None, book.filled)]
     readers = {it: partial(_read, partial(book.table, it), path, name) for it in chosen}
     shared = replace(mapping, combine=None)
     yield from combining.Combination(name, "sheet", readers, shared).records(mapping.combine)

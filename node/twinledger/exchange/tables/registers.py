@@ -26,7 +26,7 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.columns import Columns
-from twinledger.exchange.tables.headings.titles import or_possible, possible_units
+from twinledger.exchange.tables.headings.titles import or_possible, possible_units, stated_units
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.quantities import Quantities, summed_columns
 from twinledger.exchange.tables.row_counts import row_by_row
@@ -251,7 +251,10 @@ class _PropertyColumns:
         self._forced = self._by_column("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
         self._forced |= self._by_column("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_column("--unit", mapping.units())
-        self._possible_units = possible_units(table.titles)
+        headers = dict(enumerate(table.header))
+        stated = stated_units(table.titles, headers, only_named=True)
+        self._stated_units = {index: unit for index, (unit, _) in stated.items()}
+        self._possible_units = possible_units(table.titles, headers)
         self.units: dict[str, str] = {}
         self.reader = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
@@ -260,6 +263,9 @@ class _PropertyColumns:
     def _by_column(self, option: str, given: dict[str, _Choice]) -> dict[int, _Choice]:
         """Returns an option's choices; `*` stands for all other columns."""
         rest = dict.fromkeys(self._names, given.pop("*")) if "*" in given else {}
+        for index, name in self._names.items():
+            if name in given and self._table.find(name) is None:  # a renamed column
+                rest[index] = given.pop(name)
         return rest | {self._table.index(it, option): given[it] for it in given if self._names}
 
     def _subject(self, column: int) -> Subject:
@@ -274,7 +280,8 @@ class _PropertyColumns:
         columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
             given = self._given_units.get(index)
-            own = given or self.reader.unit(index, self._table.unit(index))
+            above = self._table.unit(index) or self._stated_units.get(index, "")
+            own = given or self.reader.unit(index, above)
             if unit := given or or_possible(beyond_name(name, own), self._possible_units, own=own):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):

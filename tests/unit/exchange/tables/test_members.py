@@ -180,3 +180,9 @@ def test_a_file_keeps_its_series_when_it_grows_into_the_year_in_its_name(name):
     grown = MARCH + MARCH.splitlines()[1].replace(b"2026", b"2028") + b"\n"
     early, late = (read(zip_of({f"{name}.csv": it}), combine="apart") for it in (MARCH, grown))
     assert [*early.series] == [*late.series]
+
+
+@pytest.mark.parametrize("name", ["g/v-01", "v-01-2026-03", "v-01_03-2026", "v-01-2026-W03"])
+def test_neither_a_date_nor_the_packed_folder_names_a_series(tmp_path, name):
+    (path := tmp_path / "g.zip").write_bytes(zip_of({f"{name}.csv": MARCH}))
+    assert [*read(path, combine="apart").series] == ["p v-01 Temp"]

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from itertools import product
 from typing import Final
 
 from twinledger.exchange.questions import FileAnswer, together
@@ -23,6 +24,8 @@ _LABELS: Final = {
     "text": "keep {} as texts, which have no totals",
     "convert": "convert to one unit",
     "time": "in the repeated hour, the earlier or only reading of a time is of summer time",
+    "unit": "the unit that the file names is meant, so convert",
+    "model_unit": "the values are in the model's unit already",
     "sum": "{} adds up",
     "rename": "use the model's names",
     "label": "{} is a free label, and not the model",
@@ -63,8 +66,8 @@ class Remedies:
     def answers(self, counts: Mapping[str, int], kept: int) -> list[FileAnswer]:
         """Returns answers for refusals, counted by cause. `kept` counts the accepted items."""
         answers: list[FileAnswer] = []
-        for about_model in ("rename", "label"):
-            options = "gap", "text", "convert", "sum", "time", about_model
+        for about_model, unit in product(("rename", "label"), ("unit", "model_unit")):
+            options = "gap", "text", "convert", "sum", "time", unit, about_model
             keeping, rest = self._keeping(counts, kept, options)
             if keeping and (answer := together(*keeping, *_skipping(rest))) not in answers:
                 answers.append(answer)
@@ -88,7 +91,10 @@ class Remedies:
             elif "text" not in own:
                 rest += self._beyond_gaps[cause] if own else count
         answers = [
-            FileAnswer(_LABELS[key].format(listed(map(quoted, values))), {key: (*values,)})
+            FileAnswer(
+                _LABELS[key].format(listed(map(quoted, values))),
+                {key.removeprefix("model_"): (*values,)},
+            )
             for key, values in chosen.items()
         ]
         if creates:

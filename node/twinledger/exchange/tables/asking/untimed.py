@@ -28,13 +28,19 @@ def asking_for_names(
     try:
         yield
     except FileAmbiguous as error:
-        asked, columns = {key for each in error.questions for key in each.options}, []
+        asked = {key for each in error.questions for key in each.options}
         if mapping.given().keys() <= _OF_ANY_TABLE and asked & {"header_row", "time"}:
-            with suppress(LedgerError):
-                table = open_table(replace(mapping, id="1"))
-                columns = _columns_of_names(table)[:_ANSWERS_MAX]
-        if not columns:
-            raise
+            ask_for_names(open_table, mapping)
+        raise
+
+
+def ask_for_names(open_table: Callable[[TableMapping], Table], mapping: TableMapping) -> None:
+    """Raises FILE_AMBIGUOUS if a table has no times, and columns that may name twins."""
+    columns = []
+    with suppress(LedgerError):
+        table = open_table(replace(mapping, id="1"))
+        columns = _columns_of_names(table)[:_ANSWERS_MAX]
+    if columns:
         label = "each row is a twin, whose name is in the column"
         question = FileQuestion.of(
             Position(table.name),
@@ -43,7 +49,7 @@ def asking_for_names(
             [FileAnswer(f"{label} {it}", {"id": it}) for it in map(table.reference, columns)],
         )
         with showing_rows(table):
-            raise ambiguity([question]) from None
+            raise ambiguity([question._replace(options=("id", "twin", "time"))]) from None
 
 
 def _columns_of_names(table: Table) -> list[int]:

@@ -1,10 +1,11 @@
 """Reads what the titles above a table state about its units and its sensor."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
+from twinledger.dtdl.units import units_by_type
 from twinledger.exchange.tables.time_headers import words
-from twinledger.inputs.headers import OR, is_mere_word, may_be_label, unit_in
+from twinledger.inputs.headers import OR, is_mere_word, may_be_label, of_title
 from twinledger.inputs.temperatures import Mark
 from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit
 from twinledger.inputs.units import conversion
@@ -17,11 +18,20 @@ _UNIT: Final = lazy_pattern(
 )
 """A lone letter needs a colon, or "Air handling unit F" would be in Fahrenheit."""
 _OF_ALL: Final = ("", "ts", "data", "value", "measurement")
-_OF_READINGS: Final = lazy_pattern(
-    r"(?i)(?=\D{1,100}$).*(\b(values|readings|data|\w*werte|angaben|valeurs|valores|temp\w*)\b|°)"
+_TITLE_MAX: Final = 300
+_WORD: Final = lazy_pattern(
+    r"(?i)(?:(?:deg(?:rees?|\.)?|grad|°) (?=[CFK]\b|cel|fahr)|cubic |square )?"
+    r"[^\s,;:=()[\]\"-]+(?: per (?:second|minute|hour))?"
 )
-"""Matches "All values in kWh", but not a fact with its number, such as "Height (ft): 12"."""
-_SCALE: Final = lazy_pattern(r"(?i)fahrenheit|celsius|\w\w+\)$")
+_AFTER_AMOUNT: Final = lazy_pattern(r"(?i)(\d(?<!\b20\d\d)[ -]?|[:=] ?[-+\d.,]+ ?[(\[]?|\bper )$")
+_BEFORE_AMOUNT: Final = lazy_pattern(r"[)\]]? ?([:=] ?[-+]?\d|[-+]?(?!20\d\d$)\d[\d.,]*$)")
+"""These two find a fact with its own number, such as "Height (ft): 12"."""
+_ANNOUNCES: Final = lazy_pattern(r"(?i)(\b[ie]n |[(\[]|\bunits ?[:=].*)$")
+_EVERYDAY: Final = lazy_pattern(r"(?i:meters?|bars?|in|var|turns?|bits?|mile|foot|mi|ha)|[A-Z]{2}")
+_OF_CLOCK: Final = lazy_pattern(r"(?i)\b(time|zeit|interval|sampl|period|elapsed)")
+_SCALE: Final = lazy_pattern(r"(?i)fahrenheit|celsius")
+_OF_COLUMN: Final = lazy_pattern(r"(.{1,60}?)(?: in | ?[(\[])([^][()]{2,25}|[a-z%])[)\]]?")
+_PROSE: Final = lazy_pattern(r"\W*\w+ \w")
 _TEMPERATURE: Final = lazy_pattern(r"temp|dew ?point|taupunkt")
 _NAME: Final = lazy_pattern(
     r"(?im)^\W{0,4}(?:station|sensor|logger|device|meter|site|location)(?:[ _]?name)?"
@@ -36,6 +46,14 @@ _SERIAL: Final = lazy_pattern(
 )
 
 
+class _Statement(NamedTuple):
+    columns: list[int]
+    unit: str
+    title: str
+    is_named: bool = False
+    """Whether the title is about one column, which it names."""
+
+
 def stated_sensor(titles: Sequence[str]) -> str:
     """Returns the serial numbers and the names of sensors in some titles; empty if none."""
     text = "\n".join(titles)
@@ -48,18 +66,48 @@ def unit_titles(titles: Sequence[str]) -> list[str]:
     return [it[0] for it in matches if read_unit(it[2]) and not conversion(it[2], "second")]
 
 
-def possible_units(titles: Sequence[str]) -> str:
+def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     """Returns the units that the titles may mean for any column, marked as uncertain.
 
     A model with another unit of the same quantity refuses such values until --unit decides.
+    A title about one of `headers` does not count, unless that is a quantity such as Pressure,
+    or a part of another header.
     """
+    general = {*map(str.lower, units_by_type(extended=True)), "temp", "temperatur", *_OF_ALL}
+    names = {it: words(headers[it]) for it in stated_units(titles, headers, only_named=True)}
+    text = "".join(f" {words(each)} " for each in headers.values()) if names else ""
+    own = {i for i, it in names.items() if it not in general and text.count(f" {it} ") == 1}
+    placed = {
+        it.title for it in _statements(titles, headers) if it.is_named and own & {*it.columns}
+    }
+    titles = [each for each in titles if each not in placed]
     units = [match[2] for it in unit_titles(titles) if (match := _UNIT.fullmatch(it))]
     units += filter(_is_only_unit, titles)
-    for title in filter(_OF_READINGS.match, titles):
-        named = unit_in(title).split(OR)
-        units += (it for it in named if not may_be_label(it) or _SCALE.search(it))
-    symbols = {read_unit(it): bare_symbol(it) for it in units if read_unit(it)}
-    return OR.join(f"{Mark.LABEL}{{{each}}}" for each in symbols.values())
+    units += (it for title in titles for it in _mentioned_units(title[:_TITLE_MAX]))
+    symbols = {read_unit(it): bare_symbol(it) for it in units}
+    return OR.join(map(of_title, symbols.values()))
+
+
+def _mentioned_units(title: str) -> Iterator[str]:
+    for match in _WORD.finditer(title):
+        word, before = match[0].replace(". ", " ").rstrip("."), title[: match.start()]
+        units = [word] if read_unit(word) else word.split("/")
+        if not all(map(read_unit, units)):
+            continue
+        if _AFTER_AMOUNT.search(before) or _BEFORE_AMOUNT.match(title, match.end()):
+            continue
+        is_announced = _ANNOUNCES.search(before)
+        ends_phrase = not title[match.end() :].lstrip()[:1].isalnum()
+        for unit in units:
+            if conversion(unit, "second"):
+                is_meant = is_announced and word == unit != "s" and not _OF_CLOCK.search(title)
+            elif len(unit) == 1 and unit.isupper():  # "Tank (F)" has a label
+                is_meant = is_announced and ends_phrase and before[-1] != "("
+            else:
+                is_plain = _is_only_unit(unit) and not _EVERYDAY.fullmatch(unit)
+                is_meant = is_plain or bool(_SCALE.search(unit) or (is_announced and ends_phrase))
+            if is_meant:
+                yield unit
 
 
 def _is_only_unit(title: str) -> bool:
@@ -76,34 +124,42 @@ def or_possible(unit: str, possible: str, *, own: str) -> str:
     return OR.join(filter(None, (unit, *others)))
 
 
-def stated_units(titles: Sequence[str], headers: Mapping[int, str]) -> dict[int, tuple[str, str]]:
+def stated_units(
+    titles: Sequence[str], headers: Mapping[int, str], *, only_named: bool = False
+) -> dict[int, tuple[str, str]]:
     """Returns for some columns of numbers the unit that the titles agree on, and one such title."""
     units: dict[int, dict[str | None, tuple[str, str]]] = {}
-    columns = {words(header) or str(index): index for index, header in headers.items()}
-    for indexes, unit, title in _statements(titles, columns):
-        for each in indexes:
+    for indexes, unit, title, is_named in _statements(titles, headers):
+        for each in indexes if is_named or not only_named else ():
             units.setdefault(each, {})[read_unit(unit)] = unit, title
     return {index: min(each.values()) for index, each in units.items() if len(each) == 1}
 
 
-def _statements(
-    titles: Sequence[str], columns: Mapping[str, int]
-) -> Iterator[tuple[list[int], str, str]]:
+def _statements(titles: Sequence[str], headers: Mapping[int, str]) -> Iterator[_Statement]:
+    columns = {words(header) or str(index): index for index, header in headers.items()}
     temperatures = [index for name, index in columns.items() if _TEMPERATURE.search(name)]
     for above, title in zip(["", *titles], titles, strict=False):
         if unit_titles([title]) and (match := _UNIT.fullmatch(title)):
             subject, unit = words(match[1]), match[2]
             if (own := subject or words(above)) in columns:
-                yield [columns[own]], unit, title
+                yield _Statement([columns[own]], unit, title, is_named=True)
             elif len(columns) == 1 and subject in _OF_ALL:
-                yield [*columns.values()], unit, title
+                yield _Statement([*columns.values()], unit, title)
             elif is_temperature(unit) and (subject in _OF_ALL or subject.startswith("temp")):
-                yield temperatures, unit, title
+                yield _Statement(temperatures, unit, title)
         elif _is_only_unit(title) and len(columns) == 1:
-            yield [*columns.values()], title, title
+            yield _Statement([*columns.values()], title, title)
+        elif (
+            (match := _OF_COLUMN.fullmatch(title))
+            and words(match[1]) in columns
+            and read_unit(match[2])
+            and match[2] not in ("s", "min")
+        ):
+            yield _Statement([columns[words(match[1])]], match[2], title, is_named=True)
         elif (
             (match := _LEGEND.fullmatch(title) or _SETTING.fullmatch(title))
             and match[2][1:]
             and read_unit(match[2])
         ):
-            yield [columns[it] for it in [words(match[1])] if it in columns], match[2], title
+            named = [columns[it] for it in [words(match[1])] if it in columns]
+            yield _Statement(named, match[2], title, is_named=not _PROSE.match(title))

@@ -144,10 +144,11 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
         columns.mostly(numeral_of, others) if layout.series is None and not layout.groups else []
     )
     plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
-    stated = stated_units(table.titles, {i: table.header[i] for i in plain or numeric})
+    headers = {each: table.header[each] for each in plain or numeric}
+    stated = stated_units(table.titles, headers)
     bare = [it for it in layout.values if not table.unit(it) and it not in layout.units]
     layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
-    layout.possible_units = possible_units(table.titles)
+    layout.possible_units = possible_units(table.titles, headers)
     used = [f"{table.label(it)} by {quoted(stated[it][1])}" for it in layout.stated_units]
     layout.notes += [f"the titles give units to {listed(used)}"] if used else []
     placed = {title for _, title in stated.values()}

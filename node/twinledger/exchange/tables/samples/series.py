@@ -86,6 +86,8 @@ class SeriesTypes:
         run.unit = unit_under(key.series, beyond_name(self._one_series or run.series, unit))
         if self._layout.possible_units and not (given or wanted):
             run.unit = or_possible(run.unit, self._layout.possible_units, own=unit)
+        if run.unit:
+            run.column = self.subject(key).name or self._table.reference(key.column)
         run.sensor = self._layout.sensor
         return run
 

@@ -119,6 +119,11 @@ class Workbook:
         most = max((self.sheets[it].rows for it in sheets if not is_side_sheet(it)), default=0)
         return [it for it in sheets if not is_side_sheet(it) or self.sheets[it].rows >= most]
 
+    def possible_registers(self, mapping: TableMapping) -> list[str]:
+        """Returns the sheets that may prove to hold data once --id is given."""
+        is_open = not (mapping.id or mapping.source_column or mapping.only_for("samples"))
+        return [each for each in self.filled if is_open and not is_side_sheet(each)]
+
     def rows(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
         """Yields what `sheet_rows` does."""
         part = self.sheets[sheet]
@@ -159,7 +164,7 @@ def open_sheet(path: Path, name: str, mapping: TableMapping, *, offers_all: bool
     if not book.filled and format_of(path, name) is Format.HTML:
         detail = f"{name} is not CSV but an HTML page without a table; download the data again"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
-    offers_all &= bool(candidates)
+    offers_all &= bool(candidates or book.possible_registers(mapping)[1:])
     sheet = book.chosen(mapping.sheet, candidates or book.filled, offers_all=offers_all)
     return _table(book, sheet, name, mapping)
 
