@@ -91,3 +91,9 @@ def test_the_column_named_like_the_series_is_not_the_unit_of_another():
 def test_a_price_stays_a_text_with_options_too():
     raw = "time,value\n{},$5\n{},$6\n".format(*DAYS).encode()
     assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == ["$5", "$6"]
+
+
+def test_minutes_that_repeat_were_preferred_to_a_count_with_seconds():
+    raw = b"Time,Epoch,v\n2026-03-14 00:01,1773446477,1\n2026-03-14 00:01,1773446497,2\n"
+    readings = SampleSource("a", raw, series="v").earlier_readings()
+    assert {time_us for it in readings for time_us in it.times_us} == {1773446460 * 10**6}

@@ -134,7 +134,7 @@ def test_a_rising_clock_or_count_may_time_the_values_after_it(table, cell, optio
         return f"Date,Time,a,{name},b", *rows
 
     found = [it.series.get("p b") for it in answered(table, *lines("Level time", 7), **options)]
-    assert [it[0][0][11:16] for it in found if it] == ["10:07", "10:00"]
+    assert sorted(it[0][0][11:16] for it in found if it) == ["10:00", "10:07"]
     for each in (("Level time", 0), ("run time", 7), ("time of max", 7)):
         assert table(*lines(*each), **options).series["p b"][0][0][11:16] == "10:00"
 

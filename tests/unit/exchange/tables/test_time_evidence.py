@@ -290,11 +290,6 @@ def test_a_comma_between_date_and_clock_is_not_the_separator(table):
     assert reading.series["p RH"] == [("2026-03-14T00:20:00Z", 55), ("2026-03-14T00:40:00Z", 56)]
 
 
-def test_a_count_gives_the_seconds_that_the_spelled_time_lacks(table):
-    rows = (f"2026-03-14 20:50,1.5,{1773521400 + n},2.5" for n in (4, 24))
-    assert table("Time,a,epoch time,b", *rows).times[1] == "2026-03-14T20:50:24Z"
-
-
 def test_a_last_timestamp_may_be_that_of_the_export(table):
     lines = "Measured,a,TimeStamp", *(f"2026-03-14 0{n}:00,1,2026-04-01 09:00:0{n}" for n in "12")
     assert clocks(table(*lines, **answers(table, *lines)[0])) == ["14T01:00", "14T02:00"]

@@ -26,7 +26,7 @@ from twinledger.exchange.tables.samples.qualities import take_quality
 from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
 from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
 from twinledger.exchange.tables.time_headers import words
-from twinledger.exchange.tables.times.time_columns import take_times
+from twinledger.exchange.tables.times.time_choice import take_times
 from twinledger.exchange.tables.times.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.digits import SAMPLE_CODE

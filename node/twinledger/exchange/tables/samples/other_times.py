@@ -1,8 +1,10 @@
 """Asks whose times a column has, if values stand between it and the time that was chosen."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property, partial
 from itertools import groupby, pairwise
 from operator import sub
 from statistics import median
@@ -15,8 +17,14 @@ from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block
 from twinledger.exchange.tables.time_headers import ELAPSED_WORDS, names_time, part_named, words
+from twinledger.exchange.tables.times.own_times import (
+    can_stack,
+    own_answer,
+    side_of_values,
+    stem,
+)
 from twinledger.exchange.tables.times.reader import TimeReader
-from twinledger.exchange.tables.times.time_columns import can_stack, is_clock, lacks_seconds
+from twinledger.exchange.tables.times.time_columns import is_clock, lacks_seconds
 from twinledger.exchange.tables.times.time_numbers import (
     PLAIN_NUMBER,
     date_format,
@@ -38,6 +46,12 @@ _OF_EVENT: Final = lazy_pattern(
     r"|max\w*|min\w*|peak|gust|hi|high|lo|low|sun\w*|moon\w*|of(?! day))\b"
 )
 """Matches the header of a time that is itself a value."""
+_OF_ACTIVITY: Final = lazy_pattern(
+    r"\b(batch|process|engine|motor|(dis)?charge|exposure|cpu|phase|program|job|hold|dwell|soak"
+    r"|(heat|cool|dry|mix|process|(dis)?charg)ing)\b"
+)
+"""Matches the header of a clock that may say how long something has run."""
+_NEAR_ZERO_US: Final = 600 * SECOND_US
 _OTHER_CLOCK: Final = lazy_pattern(
     r"\b(server|host|pc|system|gateway|device|logger|rtc|plc|gps|ntp|local|solar|sent"
     r"|(receiv|creat|updat|upload|ingest|insert|arriv)\w*)\b"
@@ -59,20 +73,21 @@ def check_other_times(
     rest = {*range(len(table.header))} - {*times, *columns.ignored[: len(mapping.ignore)]}
     spare = {it for it in rest.intersection(columns.ignored) if not part_named(table.header[it])}
     alike: set[int] = set()
+    rising: list[int] = []
+    chosen = _ChosenTime(table, columns, mapping, times)
     if not mapping.time:
         alike = _like_times(table, columns, times, rest - columns.typed())
         rising = [it for it in sorted(rest - columns.typed() - alike) if _rises(table, columns, it)]
-        rising = [it for it in rising if not _is_other_clock(table, columns, mapping, times, it)]
+        same_row = _second_clocks(table, columns, chosen, rising)
+        rising = [it for it in rising if it not in same_row and not chosen.is_duration(it)]
         numbers = columns.mostly(numeral_of, (it for it in rest if rising and it > max(times)))
         alike.update(it for it in rising if min(numbers, default=it) < it < max(values, default=0))
         is_last = bool(values) and max(values) < min(times)
         leading = (rest - spare - columns.typed()) & {*range(min(values) if is_last else 0)}
-        checks = [(_contradicts, it) for it in sorted({*rising} - alike - spare)]
-        checks += [(_is_overruled, it) for it in sorted(leading)[:2]]
-        for disagrees, index in checks:
-            if disagrees(table, columns, mapping, times, index):
-                _ask_which_is_right(table, times, index, doubts)
-                return
+        better = chosen.far_counts({*rising} - alike - spare, trusts_zone=False)
+        if better := better or [*filter(chosen.is_overruled_by, sorted(leading)[:2])]:
+            _ask_which_is_right(table, times, better[0], doubts)
+            return
     others = {*unused, *spare, *alike} - {*(values if is_chosen else ())}
     clocks = columns.mostly(is_clock, rest & {*others, *(it + 1 for it in others)})
     others.update(clocks)
@@ -91,16 +106,18 @@ def check_other_times(
             is_parts = group[0] in alike and part_named(table.header[group[0]])
             rivals.append(group if is_parts else group[: 1 + (group[0] + 1 in clocks)])
     rivals = [it for it in rivals if it[0] in alike or not _stands_still(columns, it, times)]
-    if all(_agree(table, columns, mapping, times, it) for it in rivals):
+    if not rivals or chosen.agrees_with(rivals):
         return
     tables = sorted([times, *rivals])
     starts = [it[0] for it in tables]
     forms = {date_format("date", columns.cells(it)) for it in starts}
-    if len(forms) == 1 and can_stack(table, columns, tables):
-        answers = [_stacking_answer(table, tables, others)]
+    side = side_of_values(table, columns, tables, between)
+    if side and len(forms) == 1 and can_stack(table, columns, tables):
+        answers = [own_answer(table, tables, side, others.difference(*tables))]
     else:
         answers = [*_single_answers(table, tables, times[:-1], clocks, {*values} - others)]
-    answers.insert(len(answers) if alike else 0, _sharing_answer(table, times, others, values))
+    are_tables = alike - {*rising}.intersection(clocks)  # a bare clock is rather a value
+    answers.insert(len(answers) if are_tables else 0, _sharing_answer(table, times, others, values))
     _ask_whose_times(table, starts, rivals[0][0], answers, doubts)
 
 
@@ -122,14 +139,6 @@ def _sharing_answer(
     options = {"ignore": sorted(others - kept), "time": times if kept else []}
     label = f"all values are of the time in {table.label(times[0])}"
     return FileAnswer(label, {name: _references(table, it) for name, it in options.items() if it})
-
-
-def _stacking_answer(table: Table, tables: list[list[int]], others: set[int]) -> FileAnswer:
-    """Returns the answer that imports all tables at once, each with its own times."""
-    options = {"time": [f"{table.reference(it[0])}=own" for it in tables]}
-    if unused := others.difference(*tables):
-        options["ignore"] = _references(table, unused)
-    return FileAnswer("each value is of the last time before it", options)
 
 
 def _single_answers(
@@ -158,7 +167,7 @@ def _ask_whose_times(
 
 def _like_times(table: Table, columns: Columns, times: list[int], among: set[int]) -> set[int]:
     """Returns the columns that repeat the time's headers, or count in the same way."""
-    stems = [re.sub(r"\d| [a-z]$| ", "", words(it)) for it in table.header]
+    stems = [*map(stem, table.header)]
     wanted = {stems[it] for it in times} - {""}
     alike = {it for it in among if stems[it] in wanted}
     # Alone, "Min" or "T1" is a value.
@@ -185,69 +194,21 @@ def _rises(table: Table, columns: Columns, index: int) -> bool:
     return ups > 0 and 4 * ups >= 3 * (len(cells) - 1)
 
 
-def _reader(table: Table, columns: Columns, mapping: TableMapping, times: list[int]) -> TimeReader:
-    form = None if times[1:] else date_format("date", columns.cells(times[0]))
-    options = replace(mapping, time=(), time_format=form or mapping.time_format)
-    first = first_block(table)
-    return TimeReader(table, first, times, options, Doubts(""), lambda it: [0] * len(it.lines))
+def _second_clocks(
+    table: Table, columns: Columns, chosen: "_ChosenTime", among: list[int]
+) -> set[int]:
+    """Returns the columns whose header names a second clock, with a note for each that disagrees.
 
-
-def _contradicts(
-    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
-) -> bool:
-    """Returns whether a count since 1970 lies hours from a time that has its own offset."""
-    if columns.mostly(is_clock, [index]):
-        return False
-    readers = [_reader(table, columns, mapping, it) for it in (times, [index])]
-    for block in table.blocks():
-        pairs = zip(*(it.read(block).times_us for it in readers), strict=True)
-        far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
-        if readers[0].has_local_times or 2 * sum(far) > len(far):
-            return not readers[0].has_local_times
-    return False
-
-
-def _is_overruled(
-    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
-) -> bool:
-    """Returns whether the rows begin with other times, and the chosen ones may date the export."""
-    cells, header = columns.cells(index), words(table.header[index])
-    own = [*zip(*map(columns.cells, times), strict=False)]
-    return (
-        not _OF_EVENT.search(header)
-        and len({*cells}) >= max(2, len({*own}))
-        and nearly_all(looks_like_time, cells)
-        and _are_far_apart(table, columns, mapping, times, index)
-    )
-
-
-def _are_far_apart(
-    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
-) -> bool:
-    """Returns whether the chosen times are later by more than a zone or a short delay."""
-    first = first_block(table)
-    try:
-        both = [
-            _reader(table, columns, mapping, it).read(first).times_us for it in (times, [index])
-        ]
-    except LedgerError:
-        return False
-    gaps_us = [a - b for a, b in zip(*both, strict=True) if a and b] or [0]
-    is_shift = max(map(abs, gaps_us)) <= DAY_US and not any(it % (HOUR_US // 4) for it in gaps_us)
-    is_shift &= max(gaps_us) - min(gaps_us) in (0, HOUR_US)
-    has_clock = clock_in(columns.cells(index)[0])
-    return not is_shift and median(gaps_us) > (HOUR_US // 2 if has_clock else DAY_US)
-
-
-def _is_other_clock(
-    table: Table, columns: Columns, mapping: TableMapping, times: list[int], index: int
-) -> bool:
-    """Returns whether a header names a second clock, and adds a note if that disagrees."""
-    is_other = bool(_OTHER_CLOCK.search(words(table.header[index])))
-    if is_other and _contradicts(table, columns, mapping, times, index):
+    One that disagrees and shares a number with the next header may be another logger's instead.
+    """
+    clocks = {it for it in among if _OTHER_CLOCK.search(words(table.header[it]))}
+    for index in chosen.far_counts(clocks, trusts_zone=True):
+        own, *following = (re.findall(r"\d+", it) for it in table.header[index : index + 2])
+        if own and own in following:
+            clocks.remove(index)
         note = f"{table.label(index)} has other times; --time takes them instead"
         columns.notes.append(advising(note, "time", weight=Weight.NOTE))
-    return is_other
+    return clocks
 
 
 def _ask_which_is_right(table: Table, times: list[int], index: int, doubts: Doubts) -> None:
@@ -262,55 +223,151 @@ def _ask_which_is_right(table: Table, times: list[int], index: int, doubts: Doub
     )
 
 
-def _repeats_clock(
-    table: Table, reader: TimeReader, mapping: TableMapping, time: int, other: int
-) -> bool:
-    """Returns whether a column has each row's time of day: as written, in UTC or in the zone."""
-    zone = Zone(mapping.zone or "UTC")
-    for block in table.blocks():
-        texts = (map(written, block.columns[it]) for it in (time, other))
-        for time_us, own, text in zip(reader.read(block).times_us, *texts, strict=True):
+def _texts(block: Block, indexes: Sequence[int]) -> list[str]:
+    rows = zip(*(map(written, block.columns[it]) for it in indexes), strict=True)
+    return [f" {' '.join(it).replace('T', ' ')} " for it in rows]
+
+
+class _ChosenTime:
+    """Compares the chosen time with other columns. A pass through the file serves all of them."""
+
+    def __init__(
+        self, table: Table, columns: Columns, mapping: TableMapping, times: list[int]
+    ) -> None:
+        self._table, self._columns, self._mapping, self._times = table, columns, mapping, times
+
+    def far_counts(self, among: set[int], *, trusts_zone: bool) -> list[int]:
+        """Returns the counts since 1970 that lie hours from a time with an offset, or a zone."""
+        counts = among.difference(self._columns.mostly(is_clock, among))
+        found: set[int] = set()
+        with suppress(LedgerError):  # the reader of samples reports it
+            readers = {it: self._reader([it]) for it in counts}
+            for block in self._table.blocks() if counts else ():
+                own_us = self._own.read(block).times_us
+                if self._own.is_utc_assumed if trusts_zone else self._own.has_local_times:
+                    break
+                for index in counts - found:
+                    pairs = zip(own_us, readers[index].read(block).times_us, strict=True)
+                    far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
+                    if 2 * sum(far) > len(far):
+                        found.add(index)
+        return sorted(found)
+
+    def is_duration(self, index: int) -> bool:
+        """Returns whether an activity's clock starts near zero, or keeps pace with the time."""
+        is_named = _OF_ACTIVITY.search(words(self._table.header[index]))
+        if not is_named or not self._columns.mostly(is_clock, [index]):
+            return False
+        clocks = [clock_of(written(it)) for it in self._first.columns[index]]
+        if next((it.clock_us for it in clocks if it), DAY_US) <= _NEAR_ZERO_US:
+            return True
+        gaps_us = [a - b.clock_us for a, b in zip(self._first_us, clocks, strict=False) if a and b]
+        steady = [abs(a - b) <= SECOND_US for a, b in pairwise(gaps_us)]
+        return 2 * sum(steady) > len(steady)  # it may pause, or begin again
+
+    def is_overruled_by(self, index: int) -> bool:
+        """Returns whether the rows begin with other times, and the chosen may date the export."""
+        cells, header = self._columns.cells(index), words(self._table.header[index])
+        own = [*zip(*map(self._columns.cells, self._times), strict=False)]
+        return (
+            not _OF_EVENT.search(header)
+            and len({*cells}) >= max(2, len({*own}))
+            and nearly_all(looks_like_time, cells)
+            and self._is_long_after(index)
+        )
+
+    def agrees_with(self, rivals: list[list[int]]) -> bool:
+        """Returns whether all rivals repeat the time, its date or its clock in every row."""
+        copies = rivals
+        for block in self._table.blocks():
+            own = _texts(block, self._times)
+            copies = [it for it in copies if all(map(str.__contains__, own, _texts(block, it)))]
+            if not copies:
+                break
+        copied = {it[0] for it in copies}
+        try:
+            checks = [self._check_of(it) for it in rivals if it[0] not in copied]
+            for block in self._table.blocks() if checks else ():
+                own_us = self._own.read(block).times_us
+                if not all(agrees(block, own_us) for agrees in checks):
+                    return False
+        except LedgerError:
+            return False
+        return True
+
+    @cached_property
+    def _first(self) -> Block:
+        return first_block(self._table)
+
+    @cached_property
+    def _own(self) -> TimeReader:
+        return self._reader(self._times)
+
+    @cached_property
+    def _first_us(self) -> list[int]:
+        return self._first_times(self._times)
+
+    def _first_times(self, times: list[int]) -> list[int]:
+        try:
+            return self._reader(times).read(self._first).times_us
+        except LedgerError:
+            return []
+
+    def _reader(self, times: list[int]) -> TimeReader:
+        form = None if times[1:] else date_format("date", self._columns.cells(times[0]))
+        options = replace(self._mapping, time=(), time_format=form or self._mapping.time_format)
+        return TimeReader(
+            self._table, self._first, times, options, Doubts(""), lambda it: [0] * len(it.lines)
+        )
+
+    def _is_long_after(self, index: int) -> bool:
+        """Returns whether the chosen times are later by more than a zone or a short delay."""
+        pairs = zip(self._first_us, self._first_times([index]), strict=False)
+        gaps_us = [a - b for a, b in pairs if a and b] or [0]
+        is_shift = all(abs(it) <= DAY_US and not it % (HOUR_US // 4) for it in gaps_us)
+        is_shift &= max(gaps_us) - min(gaps_us) in (0, HOUR_US)
+        has_clock = clock_in(self._columns.cells(index)[0])
+        return not is_shift and median(gaps_us) > (HOUR_US // 2 if has_clock else DAY_US)
+
+    def _repeats_clock(self, other: int, block: Block, own_us: list[int]) -> bool:
+        """Returns whether a column has each row's time of day: as written, in UTC or the zone."""
+        zone = Zone(self._mapping.zone or "UTC")
+        texts = (map(written, block.columns[it]) for it in (self._times[-1], other))
+        for time_us, own, text in zip(own_us, *texts, strict=True):
             if (clock := clock_of(text)) and clock != (clock_of(own) or clock_of(clock_in(own))):
                 gaps_us = (time_us + it - clock.clock_us for it in (0, *zone.offsets(time_us)))
                 if all(SECOND_US <= it % DAY_US <= DAY_US - SECOND_US for it in gaps_us):
                     return False
-    return True
-
-
-def _agree(
-    table: Table, columns: Columns, mapping: TableMapping, times: list[int], other: list[int]
-) -> bool:
-    """Returns whether other columns repeat the time, its date or its clock in every row."""
-
-    def texts(block: Block, indexes: Sequence[int]) -> list[str]:
-        rows = zip(*(map(written, block.columns[it]) for it in indexes), strict=True)
-        return [f" {' '.join(it).replace('T', ' ')} " for it in rows]
-
-    if all(all(map(str.__contains__, texts(it, times), texts(it, other))) for it in table.blocks()):
         return True
-    # Spreadsheet days are rounded, and so is a spelled time beside a count.
-    own_form, form = (date_format("date", columns.cells(it[0])) for it in (times, other))
-    is_rounded = form == "excel" or bool(form and not own_form)
-    gaps_us: set[int] = set()
-    margin_us = SECOND_US * is_rounded
-    if bool(form) != bool(own_form) and lacks_seconds(columns.cells((times if form else other)[0])):
-        is_rounded, margin_us = True, 60 * SECOND_US
-    allowed_us = range(-margin_us, margin_us + 1)
-    own, others = ({*words(table.header[it[0]]).split()} for it in (times, other))
-    if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
-        allowed_us = range(-14 * HOUR_US, 14 * HOUR_US + 1, HOUR_US // 4)
-    try:
-        readers = [_reader(table, columns, mapping, it) for it in (times, other)]
+
+    def _check_of(self, other: list[int]) -> Callable[[Block, list[int]], bool]:
+        """Returns a test of whether a rival agrees so far, given the next block and its times."""
+        columns, times = self._columns, self._times
         if columns.mostly(is_clock, other) == other:
-            return _repeats_clock(table, readers[0], mapping, times[-1], other[0])
-        for block in table.blocks():
-            gaps_us.update(map(sub, *(it.read(block).times_us for it in readers)))
-            spelled, counted = readers if form else readers[::-1]
+            return partial(self._repeats_clock, other[0])
+        # Spreadsheet days are rounded, and so is a spelled time beside a count.
+        own_form, form = (date_format("date", columns.cells(it[0])) for it in (times, other))
+        margin_us = SECOND_US * (form == "excel" or bool(form and not own_form))
+        if bool(form) != bool(own_form) and lacks_seconds(
+            columns.cells((times if form else other)[0])
+        ):
+            margin_us = 60 * SECOND_US
+        allowed_us = range(-margin_us, margin_us + 1)
+        own, others = ({*words(self._table.header[it[0]]).split()} for it in (times, other))
+        if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
+            allowed_us = range(-14 * HOUR_US, 14 * HOUR_US + 1, HOUR_US // 4)
+        reader = self._reader(other)
+        spelled, counted = (self._own, reader) if form else (reader, self._own)
+        shifts_us: set[int] = set()
+
+        def agrees(block: Block, own_us: list[int]) -> bool:
+            gaps_us = {*map(sub, own_us, reader.read(block).times_us)}
             if spelled.is_utc_assumed and not counted.has_local_times and (form or own_form):
                 # Without the zone, only the minutes can be compared.
                 gaps_us = {(it + margin_us) % (HOUR_US // 4) - margin_us for it in gaps_us}
             if not all(it in allowed_us for it in gaps_us):
                 return False
-    except LedgerError:
-        return False
-    return is_rounded or {it - min(gaps_us) for it in gaps_us} <= {0, HOUR_US}
+            shifts_us.update(() if margin_us else gaps_us)
+            return {it - min(shifts_us) for it in shifts_us} <= {0, HOUR_US}
+
+        return agrees

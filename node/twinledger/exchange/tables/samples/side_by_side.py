@@ -14,9 +14,14 @@ from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.sensors import SensorSearch
-from twinledger.exchange.tables.table import Block, Row, Table, listed
-from twinledger.exchange.tables.time_headers import END_WORDS, words
+from twinledger.exchange.tables.table import Block, Row, Table, folded, listed
+from twinledger.exchange.tables.time_headers import END_WORDS, TIME_HEADER, words
 from twinledger.exchange.tables.times.intervals import METER, LongTable
+from twinledger.exchange.tables.times.own_times import (
+    have_alike_headers,
+    own_answer,
+    side_of_values,
+)
 from twinledger.exchange.tables.times.stated_zones import stated_zone
 from twinledger.exchange.tables.times.time_columns import is_clock
 from twinledger.exchange.tables.times.time_parts import MIDNIGHT, heading_of, time_option
@@ -60,12 +65,15 @@ def stacked(
     starts = [it[0] for it in times]
     zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
     needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
-    side = _side_of_values(table, columns, starts)
+    groups = [columns.take(each, "--group-by") for each in mapping.group_by]
+    side = side_of_values(table, columns, times, columns.free)
     if not own and not _are_alike(table, columns, times):
         _ask_whose_times(table, times, "" if needs_runs else side, doubts)
         return table, mapping
-    owners = _times_by_column(columns, times, side)
-    groups = [columns.take(each, "--group-by") for each in mapping.group_by]
+    if not side:
+        detail = f"{table.name}: not each of {table.labels(starts)} has values of its own beside it"
+        raise LedgerError(Code.BAD_REQUEST, f"{detail}; give --time COL=own only for those that do")
+    owners = _times_by_column(sorted([*columns.free, *groups]), times, side)
     wanted = table.find(mapping.value_column or one_series or "?")
     chosen = columns.take_chosen() or ({} if wanted is None else {wanted: ""})
     is_chosen, names = bool(chosen), columns.take_rest(chosen)
@@ -85,7 +93,7 @@ def stacked(
     columns.check_names({i: it for i, it in names.items() if i not in renamed})
     doubts.stop_if_any()
     sentences = {
-        f"each of the columns {{}} has the times of the values {side or 'after'} it": starts,
+        f"each of the columns {{}} has the times of the values {side} it": starts,
         "each name in {} has series of its own": groups,
         **left_out,
     }
@@ -110,11 +118,11 @@ def _take_times(
     return times, {"row numbers left out: {}": counters, "ends of intervals left out: {}": ends}
 
 
-def _times_by_column(columns: Columns, times: list[list[int]], side: str) -> dict[int, list[int]]:
-    """Gives each free column the last time before it, or the next if values stand "before"."""
+def _times_by_column(indexes: list[int], times: list[list[int]], side: str) -> dict[int, list[int]]:
+    """Gives each column the last time before it, or the next if values stand "before"."""
     starts = [it[0] for it in times]
     borders = starts[:-1] if side == "before" else starts[1:]
-    return {it: times[bisect(borders, it)] for it in columns.free}
+    return {it: times[bisect(borders, it)] for it in indexes}
 
 
 def _stack(values: Sequence[_Values], block: Block) -> Block:
@@ -170,31 +178,20 @@ def _ends(
     return ends + columns.mostly(is_clock, (it + 1 for it in ends if it + 1 in columns.free))
 
 
-def _side_of_values(table: Table, columns: Columns, starts: Sequence[int]) -> str:
-    """Returns "before" or "after" if times have one header, and each has values on that side."""
-    headers = {words(table.header[it]) for it in starts}
-    if not starts[1:] or len(headers) > 1 or "" in headers:
-        return ""
-    sections = {bisect(starts, it) for it in columns.free if columns.cells(it)}
-    if sections == {*range(len(starts))}:
-        return "before"
-    return "after" if sections >= {*range(1, len(starts) + 1)} else ""
-
-
-def _ask_whose_times(
-    table: Table, times: Sequence[Sequence[int]], side: str, doubts: Doubts
-) -> None:
-    if not side:
+def _ask_whose_times(table: Table, times: list[list[int]], side: str, doubts: Doubts) -> None:
+    """A single column called just "Time" is taken, and `other_times` compares the rest with it."""
+    starts = [it[0] for it in times]
+    named = [it for it in starts if TIME_HEADER.fullmatch(folded(table.header[it]))]
+    if not (side and starts[1:] and have_alike_headers(table, starts)) or len(named) == 1:
         return
     first, *others = ([*map(table.reference, it)] for it in times)
-    own = [f"{it[0]}=own" for it in (first, *others)]
     doubts.add(
         f"the time may be in the columns {listed(table.label(it[0]) for it in times)}: add --time"
         f" COL=own for each if it has the times of the values {side} it, or else choose one with"
         " --time COL, and its values with --column COL",
         "time column ignore",
         answers=[
-            FileAnswer(f"each has the times of the values {side} it", {"time": own}),
+            own_answer(table, times, side),
             FileAnswer(
                 f"all values are of the time in column {first[0]}",
                 {"time": first, "ignore": [it for each in others for it in each]},
@@ -279,7 +276,7 @@ def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -
     widths = {b - a for a, b in pairwise([*starts, len(headers)])}
     if len(widths) > 1 or any(headers[it - 1] in headers[it].split() for it in starts[1:]):
         return False
-    if len({re.sub(r"\d|\b[a-z]\b| ", "", headers[it]) for it in starts}) == 1:
+    if have_alike_headers(table, starts):
         return True
     pairs = [({*headers[it[0]].split()}, {*headers[it[-1] + 1].split()}) for it in times]
     return all(a & b for a, b in pairs) and len({frozenset(a - b) for a, b in pairs}) == 1

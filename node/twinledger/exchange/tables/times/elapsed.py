@@ -12,7 +12,8 @@ from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block, quoted
 from twinledger.exchange.tables.time_headers import DATE_WORDS, ELAPSED_WORDS, part_named, words
-from twinledger.exchange.tables.times.time_columns import is_clock, take_times
+from twinledger.exchange.tables.times.time_choice import take_times
+from twinledger.exchange.tables.times.time_columns import is_clock
 from twinledger.exchange.tables.times.time_numbers import nearly_all, time_unit_in
 from twinledger.exchange.tables.times.time_parts import (
     NO_DATE,

@@ -1,16 +1,17 @@
 """Finds the columns that hold the times of a table of samples."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice, pairwise, product
 from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import advising
-from twinledger.exchange.tables.columns import Columns, is_from_mirror
+from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, argument, folded, listed
+from twinledger.exchange.tables.table import Table, argument, folded
 from twinledger.exchange.tables.time_headers import (
     DATE_WORDS,
     ELAPSED_WORDS,
@@ -26,7 +27,6 @@ from twinledger.exchange.tables.times.stated_zones import (
     NAME_AFTER_TIME,
     ZONE_CELL,
     is_utc,
-    stated_zone,
 )
 from twinledger.exchange.tables.times.time_numbers import (
     PLAIN_NUMBER,
@@ -37,6 +37,7 @@ from twinledger.exchange.tables.times.time_numbers import (
     number_in,
     time_unit_in,
 )
+from twinledger.exchange.tables.times.time_pairs import differ_by_steps, keep_pace, stay_together
 from twinledger.exchange.tables.times.time_parts import (
     MIDNIGHT,
     NO_DATE,
@@ -84,85 +85,6 @@ _OF_DAY: Final = lazy_pattern(r"^minute|^sec(ond)?s?( of (the )?day)?$")
 _RATE: Final = lazy_pattern(r"\b(bpm|beats)\b")
 _KEY_HEADER: Final = lazy_pattern(r"twin( id)?|series|tag( ?name)?")
 _OPTIONS_OF_LONG_TABLES: Final = ("twin_column", "series_column", "group_by")
-_DRIFT_MAX_US: Final = 600 * SECOND_US
-"""Two clocks that differ by more may be of different zones or events."""
-_ANSWERS_MAX: Final = 8
-
-
-def take_times(
-    table: Table, columns: Columns, mapping: TableMapping, doubts: Doubts, advice: str
-) -> list[int]:
-    """Returns the columns of the time or of its parts, or adds a doubt."""
-    finder = TimeFinder(table, columns, mapping)
-    choices = [[0]] if is_from_mirror(table) else finder.choices()
-    if not choices:
-        finder.ask_for_times(doubts, advice)
-        return []
-    if len(choices) > 1:
-        indexes = dict.fromkeys(it for each in choices for it in each)
-        fullest = sorted(choices, key=lambda it: -len(columns.cells(it[0])))[:_ANSWERS_MAX]
-        answers = [_answer(table, columns, it, choices) for it in fullest]
-        if _stand_apart(columns, choices) and can_stack(table, columns, choices):
-            own = [f"{table.reference(it[0])}=own" for it in choices]
-            answers.append(FileAnswer("each value is of the last time before it", {"time": own}))
-        doubts.add(
-            f"the time may be in the columns {table.labels(indexes)}: add --time COL, or twice for"
-            " a date and a time of day; if they belong to different values, also choose those with"
-            f" --column COL{advice}",
-            "time column id",
-            answers=answers,
-        )
-        return []
-    (times,) = choices
-    if spare := sorted(finder.spare.difference(times)):
-        columns.notes.append(
-            f"the time is taken from {table.labels(times)}, {finder.reason}; columns left out:"
-            f" {table.labels(spare)}"
-        )
-        columns.ignored += spare
-    for each in (*times, *spare):
-        columns.free.pop(each, None)
-    return times
-
-
-def _answer(
-    table: Table, columns: Columns, times: list[int], choices: list[list[int]]
-) -> FileAnswer:
-    """Of tables side by side that have the same header for their times, it takes only one."""
-    options = {"time": list(map(table.reference, times))}
-    label = f"it is in {'column ' * options['time'][0].isdigit()}{listed(map(table.label, times))}"
-    lasts = sorted({it[-1] for it in choices})
-    is_alike = {table.header[it] for it in lasts} == {table.header[lasts[0]] or None}
-    is_alike |= _stand_apart(columns, choices) and not can_stack(table, columns, choices)
-    if (
-        lasts[1:]
-        and is_alike
-        and all(it + 1 in columns.free and it + 1 not in lasts for it in lasts)
-    ):
-        end = min(
-            (it for each in choices for it in each if it > times[-1]), default=len(table.header)
-        )
-        if values := [it for it in columns.free if times[-1] < it < end]:
-            label = f"only {table.labels(values)}, at the times in column {times[-1] + 1}"
-            options["column"] = list(map(table.reference, values))
-    elif _stand_apart(columns, choices):
-        label += ", for all values"
-        options["ignore"] = [table.reference(i) for it in choices if it != times for i in it]
-    return FileAnswer(label, options)
-
-
-def _stand_apart(columns: Columns, choices: list[list[int]]) -> bool:
-    """Returns whether other columns follow each of several whole times."""
-    ends = [*(it[0] for it in choices[1:]), max(columns.free) + 1]
-    return all(it[-1] + 1 < end for it, end in zip(choices, ends, strict=True))
-
-
-def can_stack(table: Table, columns: Columns, times: list[list[int]]) -> bool:
-    """Returns whether --time COL=own reads these times: whole or with a clock, and of one zone."""
-    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
-    return len(zones) == 1 and all(
-        it[1:] in ([], [it[0] + 1]) and columns.mostly(is_clock, it) == it[1:] for it in times
-    )
 
 
 def is_clock(text: str) -> bool:
@@ -325,12 +247,10 @@ class TimeFinder:
         if not any(it in self._timely or len(set(self._columns.cells(it))) > 1 for it in dates):
             dates = self._numbered_dates(self._timely) or dates
         elif not self.clocks and all(self.is_day([it]) and self._repeats([it]) for it in dates):
-            numbered = self._numbered_dates(self._timely)
-            dates = [it for it in numbered if not self.is_day([it])] or dates
-        elif finer := self._finer_count():
-            self.spare.update(dates)
-            self.reason = "which has the seconds"
-            return [finer]
+            finer = [it for it in self._numbered_dates(self._timely) if not self.is_day([it])]
+            if finer and self._seldom_repeats(dates[0]):
+                return [[it] for it in (*dates, *finer)]
+            dates = finer or dates
         if not dates and not self._calendar():
             dates = self._numbered_dates(self._free[:1])
         named = [it for it in dates if it in self._named]
@@ -352,12 +272,12 @@ class TimeFinder:
         pairs = [it for it in choices if it[1:2] == [it[0] + 1]]
         return self._in_utc(pairs) if len(pairs) == len({it[0] for it in choices}) > 1 else choices
 
-    def _finer_count(self) -> list[int]:
+    def finer_count(self, times: list[int]) -> list[int]:
         """Returns a count since 1970 that tells the rows of one minute apart in a wide table."""
         is_long = self._mapping.given().keys() & _OPTIONS_OF_LONG_TABLES or any(
             _KEY_HEADER.fullmatch(folded(it)) for it in self._table.header
         )
-        if is_long or self._dates[1:] or not self._repeats(self._dates):
+        if is_long or times[1:] or times != self._dates or not self._repeats(times):
             return []
         for index in self._timely if lacks_seconds(self._columns.cells(self._dates[0])) else ():
             cells = self._columns.cells(index)
@@ -417,7 +337,11 @@ class TimeFinder:
                 is_same = len({self._columns.cells(it)[0] for it in left}) == 1
         # Times with values between them may belong to different tables.
         are_adjacent = len(left) > 1 and all(b - a == 1 for a, b in pairwise(left))
-        if are_adjacent and (is_same or all(self._keep_pace(left[0], it) for it in left[1:])):
+        if (
+            are_adjacent
+            and (is_same or all(keep_pace(self._columns, left[0], it) for it in left[1:]))
+            and stay_together(self._table, left)
+        ):
             left = left[:1]
             reasons.append(f"the first of the columns that {'' if is_same else 'nearly '}agree")
         if len(left) > 1:
@@ -442,33 +366,16 @@ class TimeFinder:
         """Returns whether two columns differ by whole steps, and by a day at most, in each row."""
         if one not in self._dates or other not in self._dates:
             return self._is_exact(one) != self._is_exact(other)
-        for times in self._paired_times(one, other):
-            gaps = {a - b for a, b in times}
-            is_steady = step_us == 1 or max(gaps) - min(gaps) in (0, HOUR_US)
-            if is_steady and all(abs(it) <= DAY_US and not it % step_us for it in gaps):
-                return True
-        return False
-
-    def _keep_pace(self, one: int, other: int) -> bool:
-        """Returns whether two clocks are close, and their distance varies by less than a step."""
-        for times in self._paired_times(one, other):
-            gaps = [a - b for a, b in times]
-            step_us = min((abs(b[0] - a[0]) for a, b in pairwise(times)), default=0)
-            is_steady = times[2:] and max(gaps) - min(gaps) < step_us  # two rows show no pace
-            if is_steady and max(map(abs, gaps)) <= _DRIFT_MAX_US:
-                return True
-        return False
-
-    def _paired_times(self, one: int, other: int) -> Iterator[list[list[int]]]:
-        """Yields the first rows' times in two columns, for each order that reads their dates."""
-        pairs = list(zip(self._columns.cells(one), self._columns.cells(other), strict=False))[:20]
-        for order in ORDERS if pairs else ():
-            with suppress(ValueError):
-                yield [[parse_date_and_clock(it, order).clock_us for it in two] for two in pairs]
+        return differ_by_steps(self._columns, one, other, step_us)
 
     def _repeats(self, indexes: Sequence[int]) -> bool:
         rows = list(zip(*map(self._columns.cells, indexes), strict=False))
         return len(set(rows)) < len(rows)
+
+    def _seldom_repeats(self, date: int) -> bool:
+        """Returns whether most dates have one row, so that the file may have begun as daily."""
+        rows = [*Counter(self._columns.cells(date)).values()]  # the last day may be incomplete
+        return rows[:-1].count(1) > sum(it > 1 for it in rows)
 
     def _part(self, part: str) -> list[int]:
         """Returns the first column whose header names a part, if its cells fit."""
@@ -570,7 +477,7 @@ class TimeFinder:
             or index + 1 in self._part("minute")
         ):
             return False
-        if not self._repeats(date):
+        if not self._repeats(date) or self._seldom_repeats(date[0]):
             return True
         cells = self._columns.cells(index)
         hours = sorted({number_in(it) for it in cells if PLAIN_NUMBER.fullmatch(it)})
