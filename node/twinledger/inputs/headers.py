@@ -51,7 +51,7 @@ _MAY_BE_LABEL: Final = lazy_pattern(r"\(([A-Za-z]|min|in|day|hour)\)")
 _FOREIGN: Final = lazy_pattern(
     r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
     r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
-    r"|[万千](kwh?|m3|t)"
+    r"|[万千](kwh?|m3|t)|[km](watts?|whs)"
     r"|mils?|ips|kph|kts?|yd|kgf|m(bar|pa|wh?|hz|v|va|varh?)|k[gmv]|[kmg]b(ps)?|hrs|mins|msec)\)"
 )
 """Units of trades, and symbols whose case leaves their size open."""

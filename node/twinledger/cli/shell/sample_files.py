@@ -272,7 +272,7 @@ class SampleSource:
                 if error.code is Code.FILE_AMBIGUOUS and self.plain is None:
                     error.detail = all_questions(partial(self._records, path), mapping, error)
                 code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
-                return LedgerError(code, error.detail)
+                return LedgerError(code, error.detail, fields=error.fields)
 
     @property
     def _options(self) -> TableMapping:

@@ -13,6 +13,7 @@ from twinledger.exchange.tables.asking.siblings import only_answers, read_beside
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.quantities import SharedParts
 from twinledger.exchange.tables.table import argument, listed, quoted
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 
 _YEAR_US: Final = 31_556_952 * 10**6
@@ -156,4 +157,7 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     margin_us = _YEAR_US // 100
     own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
     others = {str(each) for each in years if each not in own}
+    # In tank-03-2026, 03 is the tank's number unless the data is of March.
+    middle = Timestamp((first_us + last_us) // 2).isoformat()
+    others.update(it for it in re.findall(r"\d\d[-_.]\d{4}", member) if it[:2] != middle[5:7])
     return re.sub(pattern, lambda it: it[0] if it[0] in others else "", _stem(member))

@@ -186,3 +186,8 @@ def test_a_file_keeps_its_series_when_it_grows_into_the_year_in_its_name(name):
 def test_neither_a_date_nor_the_packed_folder_names_a_series(tmp_path, name):
     (path := tmp_path / "g.zip").write_bytes(zip_of({f"{name}.csv": MARCH}))
     assert [*read(path, combine="apart").series] == ["p v-01 Temp"]
+
+
+def test_a_number_that_is_not_the_month_of_the_data_may_name_a_sensor():
+    with refused(Code.FILE_AMBIGUOUS, "perhaps of different sensors"):
+        read(zip_of({"tank-07-2026.csv": MARCH, "tank-08-2026.csv": APRIL}))

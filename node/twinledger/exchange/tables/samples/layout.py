@@ -32,8 +32,10 @@ from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.digits import SAMPLE_CODE
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import numeral_of
+from twinledger.ledger.patterns import lazy_pattern
 
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
+_KIND: Final = lazy_pattern(r"(read(ing)?|value|measurement) type")
 _ADVISED_MAX: Final = 8
 
 
@@ -130,6 +132,8 @@ def find_layout(
         _check_twin(table, mapping, layout, doubts)
     layout.units = _units_by_value(table, columns, layout, units)
     _read_titles(table, columns, layout)
+    if kinds := _kinds_of_readings(table, columns):
+        layout.possible_units = possible_units([*table.titles, *kinds], {})
     layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
 
@@ -156,6 +160,12 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
     if unplaced and len(used) < len(bare):
         note = f"the title {quoted(unplaced[0])} names no column; --unit COL=UNIT applies it"
         layout.notes.append(advising(note, "unit", weight=Weight.NOTE))
+
+
+def _kinds_of_readings(table: Table, columns: Columns) -> list[str]:
+    """Returns cells such as "Import (kW)" under "Read type", which serve as titles."""
+    kinds = (i for i, it in enumerate(table.header) if _KIND.fullmatch(words(it)))
+    return [*dict.fromkeys(cell for it in kinds for cell in columns.cells(it))]
 
 
 def _is_time(cell: str) -> bool:
