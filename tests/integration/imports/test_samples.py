@@ -426,5 +426,5 @@ def test_a_plan_names_a_series_as_its_user_will_see_it(file, ledger, oven):
 
 def test_a_unit_in_the_type_of_a_reading_is_not_taken_for_the_models(file, ledger, oven):
     name = file("time,temp,Read Type", f"{AT},50,Air (°F)")
-    plan = ledger.imports.plan(name, twin="typed", model=oven, column="temp")
+    plan = ledger.imports.plan(name, twin="read-type", model=oven, column="temp")
     assert "°F" in plan.refusals[0].cause
