@@ -239,19 +239,19 @@ class _ChosenTime:
     def far_counts(self, among: set[int], *, trusts_zone: bool) -> list[int]:
         """Returns the counts since 1970 that lie hours from a time with an offset, or a zone."""
         counts = among.difference(self._columns.mostly(is_clock, among))
-        found: set[int] = set()
+        distant: set[int] = set()
         with suppress(LedgerError):  # the reader of samples reports it
             readers = {it: self._reader([it]) for it in counts}
             for block in self._table.blocks() if counts else ():
                 own_us = self._own.read(block).times_us
                 if self._own.is_utc_assumed if trusts_zone else self._own.has_local_times:
                     break
-                for index in counts - found:
+                for index in counts - distant:
                     pairs = zip(own_us, readers[index].read(block).times_us, strict=True)
                     far = [abs(a - b) > HOUR_US // 2 for a, b in pairs if a and b]
                     if 2 * sum(far) > len(far):
-                        found.add(index)
-        return sorted(found)
+                        distant.add(index)
+        return sorted(distant)
 
     def is_duration(self, index: int) -> bool:
         """Returns whether an activity's clock starts near zero, or keeps pace with the time."""

@@ -56,7 +56,7 @@ _BY_NAME: Final = {
 }
 _STATED: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 _UNSPLIT: Final = lazy_pattern(r"\d\d?:\d\d[\d:.]*(?i: ?[ap]m)?[;\t|] *-?\d+(?![\d:])")
-"""What follows the comma in 07.08.25,00:20;22;55."""
+"""Matches the text after the comma in 07.08.25,00:20;22;55."""
 _WEIGHT_OF_HEADER: Final = 5
 _LINES_TRIED: Final = 30
 
