@@ -36,6 +36,7 @@ from twinledger.exchange.records import (
 from twinledger.exchange.tables import values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
+    NAN_OF_WINDOWS,
     SHEET_ERROR,
     Kind,
     Unwrapped,
@@ -187,9 +188,15 @@ class SampleSource:
             for is_literal, has_one_time in product((False, True), repeat=2):
                 with suppress(LedgerError):
                     yield self._earlier(path, is_literal=is_literal, has_one_time=has_one_time)
+        if isinstance(self._table, LedgerError) and not self.as_text:
+            for samples in replace(self, as_text=True).earlier_readings():
+                texts = {each.lower() for each in samples.texts}
+                if texts & NAN_OF_WINDOWS and texts <= GAPS_AMONG_NUMBERS:
+                    samples.notes[0] += ", marks such as 1.#QNAN are texts"
+                    yield samples
 
     def _earlier(self, path: Path, *, is_literal: bool, has_one_time: bool) -> SampleFile:
-        mapping = self._options
+        mapping, skipped = self._options, list[int]()
         for attempts_left in reversed(range(_QUESTIONS_MAX)):
             try:
                 table = open_table(path, self.name, mapping)
@@ -198,7 +205,8 @@ class SampleSource:
                 if stating and not (mapping.zone or any(map(_EARLIER_ZONE.search, stating))):
                     mapping = replace(mapping, zone="UTC")
                 if is_literal:
-                    table.blocks = partial(_literal, table.blocks)
+                    skipped = _wrapped_first_lines(table)
+                    table.blocks = partial(_literal, table.blocks, max(skipped, default=0))
                     mapping = replace(mapping, totals="keep")
                 if has_one_time and not mapping.time:
                     columns = SampleReader(
@@ -216,6 +224,10 @@ class SampleSource:
         how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
         how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
         how += ["cells are literal, and each row with a time counts"] * is_literal
+        if skipped:
+            how += [
+                f"the readings up to line {skipped[-1]} are taken for a heading, and NOT PROVEN"
+            ]
         how += [f"the column {argument(each)} is ignored" for each in mapping.ignore]
         how += [f"the time is in {argument(each)}" for each in mapping.time]
         samples.notes.insert(0, ", ".join(how))
@@ -305,7 +317,19 @@ class SampleSource:
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
 
 
-def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
+def _wrapped_first_lines(table: Table) -> list[int]:
+    """Returns the first lines of data if wrappers hide all their times and numbers."""
+    block, lines = first_block(table), []
+    for line, cells in map(block.row, range(len(block.lines))):
+        texts = [written(_literal_cell(each)) for each in cells]
+        is_wrapped = any(isinstance(each, Unwrapped) for each in cells)
+        if not is_wrapped or any(looks_like_time(it) or numeral_of(it) for it in texts):
+            break
+        lines.append(line)
+    return lines
+
+
+def _literal(blocks: Callable[[], Iterator[Block]], heading_end: int) -> Iterator[Block]:
     for block in blocks():
         width = len(block.columns)
         rows = [*map(block.row, range(len(block.lines)))]
@@ -314,7 +338,11 @@ def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
             for (line, cells), _ in block.remarks
             if len(cells) == width and any(map(looks_like_time, map(written, cells)))
         )
-        rows = [(line, [*map(_literal_cell, cells)]) for line, cells in sorted(rows)]
+        rows = [
+            (line, [*map(_literal_cell, cells)])
+            for line, cells in sorted(rows)
+            if line > heading_end
+        ]
         yield Block.of(rows, width, block.misfits)
 
 

@@ -17,9 +17,9 @@ from twinledger.ledger.untrusted import printable
 
 GAPS: Final = frozenset({"", "nan", "-nan", "null", "n/a", "#n/a", "#nv", "<na>", "nat", "\\n"})
 """In lower case. They mark a gap among texts too."""
-_NAN_OF_WINDOWS: Final = {"1.#qnan", "-1.#qnan", "1.#ind", "-1.#ind", "nan(ind)", "-nan(ind)"}
+NAN_OF_WINDOWS: Final = {"1.#qnan", "-1.#qnan", "1.#ind", "-1.#ind", "nan(ind)", "-nan(ind)"}
 GAPS_AMONG_NUMBERS: Final = (
-    GAPS | _NAN_OF_WINDOWS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
+    GAPS | NAN_OF_WINDOWS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
 )
 SHEET_ERROR: Final = lazy_pattern(r"#(DIV/0!|VALUE!|WERT!|REF!|BEZUG!|NAME\?|NUM!|NULL!|[A-Z_]+!)")
 FORMULA_SIGN: Final = r"[=+\-@\uff1d\uff0b\uff0d\uff20]"

@@ -25,6 +25,7 @@ TIMES_US = [parse_time(each)[0] for each in DAYS]
         ("date,hour,v\n{},5,1\n{},8,2\n", [1, 2]),
         ("time;v\n{};'26\n{};a_x000A_b\n", ["'26", "a_x000A_b"]),
         ('time,v\n{},="01"\n{},="02"\n', ['="01"', '="02"']),
+        ("time;v\n{};1.#QNAN\n{};-1.#IND\n", ["1.#QNAN", "-1.#IND"]),
         ("time;v\n{};$5\n{};+ 6\n", ["$5", "+ 6"]),
         ("time,a,b\nTS,mm,V\n{},5,1\n{},8,2\n", [1, 2]),
         ("time,v,unit\n{},1,W\n{},2,kW\n", [1, 2]),
@@ -97,3 +98,14 @@ def test_minutes_that_repeat_were_preferred_to_a_count_with_seconds():
     raw = b"Time,Epoch,v\n2026-03-14 00:01,1773446477,1\n2026-03-14 00:01,1773446497,2\n"
     readings = SampleSource("a", raw, series="v").earlier_readings()
     assert {time_us for it in readings for time_us in it.times_us} == {1773446460 * 10**6}
+
+
+@pytest.mark.parametrize(
+    ("first", "is_lost"), [("'{},'73.9", True), ("'{},73.9", False), ("{},'73.9", False)]
+)
+def test_only_a_wholly_wrapped_first_row_may_be_missing_and_is_then_named(first, is_lost):
+    source = SampleSource("a", f"time,°C\n{first}\n{{}},74\n".format(*DAYS).encode())
+    assert source.usual().values == [73.9, 74]
+    notes = [it.notes[0] for it in source.earlier_readings() if it.values == [74]]
+    assert bool(notes) is is_lost
+    assert all("up to line 2 are taken for a heading, and NOT PROVEN" in it for it in notes)
