@@ -8,7 +8,14 @@ from typing import Final
 
 from twinledger.inputs.numerals import CURRENCIES
 from twinledger.inputs.temperatures import Mark, mark_by_name, split_mark
-from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit, symbols_like
+from twinledger.inputs.unit_names import (
+    NAMES,
+    bare_symbol,
+    is_temperature,
+    read_unit,
+    symbols_like,
+    unescaped,
+)
 from twinledger.ledger.patterns import lazy_pattern
 
 _WORD: Final = lazy_pattern(r"(?i)deg(rees?)?[ _][CF](?![a-z])|[^\s_,;:()[\].-]{1,40}")
@@ -72,6 +79,7 @@ def unit_in(header: str) -> str:
     What may be a label counts only if nothing else does. If several units remain, all are
     returned, and `to_model` chooses or refuses.
     """
+    header = unescaped(header)
     if (match := _BEFORE_REMARK.search(header)) and read_unit(match[1]):
         header = header[: match.end()]
     units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]

@@ -4,7 +4,9 @@ A unit without a size converts only to itself. Those whose size is disputed, suc
 horsepower and year, have none on purpose.
 """
 
+import html
 import re
+from contextlib import suppress
 from fractions import Fraction
 from functools import lru_cache
 from typing import Final
@@ -82,6 +84,13 @@ _IN_WORDS: Final = (
 _RATE: Final = lazy_pattern(r"(.+?)(?:/([hs])(?:r|our|ec)|(s|h|min)-1)")
 """As in m3/hr and m s-1."""
 _PLAIN: Final = str.maketrans("²³₂º˚\u03bc\u2126", "232°°µΩ", " ^·")
+_ESCAPE: Final = lazy_pattern(
+    r"(?i:%(?:2[0-9a-f]|3[a-f]|5[b-e]|b[02357a]|c[2e]%[89ab][0-9a-f]|e2(?:%[89ab][0-9a-f]){2})"
+    r"|&#?\w{1,8};|\\u[0-2][0-9a-f]{3}|</?su[bp]>)|[ÂÎ][\xa0-\xbf]|â[\x80-\xbf]{2}",
+    re.ASCII,
+)
+"""Only signs are escaped, so %DB stays. The last two are UTF-8 that was read as Latin-1."""
+_LAYERS_MAX: Final = 4
 _WITH_ANY_PREFIX: Final = ("pascal", "newton", "newtonMetre", "litre", "ohm", "ampere", "volt")
 _LETTERS: Final = 2
 """Case matters in a symbol this short, in a first M or N, and in the B of bytes."""
@@ -163,7 +172,31 @@ def symbols_like(text: str) -> tuple[str, ...]:
 
 def bare_symbol(text: str) -> str:
     """Returns a unit without its mark, brackets, spaces and raised digits."""
-    return split_mark(text)[1].translate(_PLAIN).strip("[](){}")
+    return unescaped(split_mark(text)[1]).translate(_PLAIN).strip("[](){}")
+
+
+def unescaped(text: str) -> str:
+    """Returns a text without the escapes of URLs, HTML and JSON, which portals leave in units."""
+    for _ in range(_LAYERS_MAX):
+        text, count = _ESCAPE.subn(_characters, text)
+        if not count:
+            break
+    return text
+
+
+def _characters(escape: re.Match[str]) -> str:
+    match (text := escape[0])[0]:
+        case "%":
+            return bytes.fromhex(text.replace("%", "")).decode("latin-1")
+        case "&":
+            return html.unescape(text).replace("\xa0", " ")
+        case "\\":
+            return text.encode().decode("unicode_escape")
+        case "<":
+            return ""
+    with suppress(UnicodeError):
+        return text.encode("latin-1").decode()
+    return text
 
 
 def is_temperature(unit: str) -> bool:

@@ -30,7 +30,7 @@ _LOOSE: Final = {
 }
 """Symbols of other units that people also write for a model's own."""
 _LABEL_OR_UNIT: Final = "{0} in its heading may be a label or a unit; state the unit with --unit"
-_IN_TITLE: Final = "a title names {0}, but does not say for which columns"
+_IN_TITLE: Final = "the heading names {0}, but does not say for which columns"
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )

@@ -282,7 +282,8 @@ class _PropertyColumns:
             given = self._given_units.get(index)
             above = self._table.unit(index) or self._stated_units.get(index, "")
             own = given or self.reader.unit(index, above)
-            if unit := given or or_possible(beyond_name(name, own), self._possible_units, own=own):
+            possible = self._possible_units, self._table.group_units.get(index, "")
+            if unit := given or or_possible(beyond_name(name, own), *possible, own=own):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}

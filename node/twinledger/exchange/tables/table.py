@@ -81,6 +81,7 @@ class Table:
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
         has_added_column: Whether its last column holds times that are no cells of the file.
         below_header: All rows of its heading below the names, such as units and types.
+        group_units: By column, the units that may stand once for it and its neighbours.
     """
 
     name: str
@@ -96,6 +97,7 @@ class Table:
     is_encoding_assumed: bool = False
     has_added_column: bool = False
     below_header: Sequence[Sequence[Any]] = ()
+    group_units: dict[int, str] = field(default_factory=dict)
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.

@@ -14,6 +14,7 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.headings.column_groups import group_units
 from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import (
     DIGITS,
@@ -69,6 +70,7 @@ def headed_table(
         heading=heading,
         unsorted=blocks,
         below_header=[each.row[1] for each in heading.rows[1:]],
+        group_units=group_units(heading),
     )
     table.titles = [" ".join(each.filled) for each in heading.titles]
     for upper, lower in pairwise(heading.titles):  # a small table of settings

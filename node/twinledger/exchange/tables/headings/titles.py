@@ -7,7 +7,7 @@ from twinledger.dtdl.units import units_by_type
 from twinledger.exchange.tables.time_headers import words
 from twinledger.inputs.headers import OR, is_mere_word, may_be_label, of_title
 from twinledger.inputs.temperatures import Mark
-from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit
+from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit, unescaped
 from twinledger.inputs.units import conversion
 from twinledger.ledger.patterns import lazy_pattern
 
@@ -83,7 +83,7 @@ def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     titles = [each for each in titles if each not in placed]
     units = [match[2] for it in unit_titles(titles) if (match := _UNIT.fullmatch(it))]
     units += filter(_is_only_unit, titles)
-    units += (it for title in titles for it in _mentioned_units(title[:_TITLE_MAX]))
+    units += (it for title in titles for it in _mentioned_units(unescaped(title[:_TITLE_MAX])))
     symbols = {read_unit(it): bare_symbol(it) for it in units}
     return OR.join(map(of_title, symbols.values()))
 
@@ -116,11 +116,12 @@ def _is_only_unit(title: str) -> bool:
     return bool(title[1:] and not is_name and read_unit(title) and not conversion(title, "second"))
 
 
-def or_possible(unit: str, possible: str, *, own: str) -> str:
+def or_possible(unit: str, *possible: str, own: str) -> str:
     """Adds `possible_units` to a unit, unless the column's own one is sure or of their kind."""
     if own and (not may_be_label(own) or (is_mere_word(own) and Mark.LABEL not in own)):
         return unit
-    others = (it for it in possible.split(OR) if not (own and conversion(own, it)))
+    distinct = {read_unit(it): it for each in possible for it in each.split(OR)}
+    others = (it for it in distinct.values() if not (own and conversion(own, it)))
     return OR.join(filter(None, (unit, *others)))
 
 

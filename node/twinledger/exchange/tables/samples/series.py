@@ -84,8 +84,9 @@ class SeriesTypes:
             run.values = self._converted(key, run.values, unit_under(key.series, unit), wanted)
             unit, run.texts = wanted, ()
         run.unit = unit_under(key.series, beyond_name(self._one_series or run.series, unit))
-        if self._layout.possible_units and not (given or wanted):
-            run.unit = or_possible(run.unit, self._layout.possible_units, own=unit)
+        possible = self._layout.possible_units, self._table.group_units.get(key.column, "")
+        if any(possible) and not (given or wanted):
+            run.unit = or_possible(run.unit, *possible, own=unit)
         if run.unit:
             run.column = self.subject(key).name or self._table.reference(key.column)
         run.sensor = self._layout.sensor

@@ -33,7 +33,7 @@ from twinledger.exchange.tables.times.time_parts import (
 )
 from twinledger.inputs.dates import ORDERS, UnknownOrderError, date_in, looks_like_time, parse_date
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.headers import unit_in
+from twinledger.inputs.headers import OR, unit_in
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
 from twinledger.inputs.unit_names import read_unit
@@ -89,6 +89,9 @@ class LongTable(Table):
             notes=[*table.notes, *notes],
             units=[[" ".join(heading_of(table, it) for it in times)]],
             titles=table.titles,
+            group_units=dict.fromkeys(
+                range(len(header)), OR.join(sorted({*table.group_units.values()}))
+            ),
             separator=table.separator,
             is_encoding_assumed=table.is_encoding_assumed,
             misfit=lambda row: next(table.misfits(Block([], [], [row]))),
