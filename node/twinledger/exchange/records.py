@@ -6,7 +6,7 @@ Ids and paths are the file's own names. The import escapes them (``ledger.escape
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import LedgerError
@@ -97,6 +97,31 @@ class RelationshipEntry(NamedTuple):
     texts: Mapping[str, str] = {}
 
 
+class Affixes(NamedTuple):
+    """The texts around a series' name that tell its sensor from others, such as "north ".
+
+    `is_of_rows` says that all come from --group-by, so that --rename also takes the whole name.
+    """
+
+    before: tuple[str, ...] = ()
+    after: str = ""
+    is_of_rows: bool = False
+
+    def around(self, name: str) -> str:
+        """Returns a name with these texts."""
+        return "".join((*self.before, name, self.after))
+
+    def inside(self, name: str) -> str:
+        """Undoes `around`."""
+        return name.removeprefix("".join(self.before)).removesuffix(self.after)
+
+    def __str__(self) -> str:
+        return self.around("*")
+
+
+NO_AFFIXES: Final = Affixes()
+
+
 @dataclass(slots=True)
 class SampleRun:
     """Samples of one series, in the file's order. A series may have any number of runs.
@@ -117,6 +142,8 @@ class SampleRun:
         sensor: The header and the name of each column that names one sensor in all rows. The
             header is empty for a serial number in a title.
         column: What --unit calls the series, if it has a unit.
+        affixes: The part of `series` that keeps sensors apart.
+        former_affixes: Those with which an earlier import may have recorded the series.
     """
 
     file: str
@@ -130,6 +157,13 @@ class SampleRun:
     texts: Sequence[str] = field(default=(), compare=False)
     sensor: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     column: str = field(default="", compare=False)
+    affixes: Affixes = field(default=NO_AFFIXES, compare=False)
+    former_affixes: tuple[Affixes, ...] = field(default=(), compare=False)
+
+    def add_prefix(self, prefix: str) -> None:
+        """Puts a sensor's name, with its separator, before the series' name."""
+        self.series = prefix + self.series
+        self.affixes = Affixes((prefix, *self.affixes.before), self.affixes.after)
 
 
 RUN_SAMPLES_MAX = 100_000

@@ -35,7 +35,10 @@ _HELP: Final = {
     "group_by": ("COL", "Give each sensor in this column series of its own. Repeatable."),
     "value_column": ("COL", "The column of values."),
     "column": ("COL[=NAME]", "Import only this column, and perhaps rename it. Repeatable."),
-    "rename": ("COL=NAME", "Rename this column or series, and keep all others. Repeatable."),
+    "rename": (
+        "COL=NAME",
+        "Rename this column or series, or all of a sensor as in 'north *=*'. Repeatable.",
+    ),
     "ignore": ("COL", "Leave this column out. Repeatable."),
     "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
     "number": ("COL", "Read this column or series as numbers. Repeatable."),

@@ -11,5 +11,6 @@ then ``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and `
 report what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of
 exported twins. ``naming`` fits the files' names, and ``accounts`` counts what becomes of each row.
 ``reading`` fills the staging or gathers the questions, and ``first_samples`` shows what it read.
-``answers`` finds the options that get a stopped plan going.
+``answers`` finds the options that get a stopped plan going. ``recorded_hours`` reads the ledger's
+samples, and ``second_names`` finds those that it has in another series.
 """

@@ -38,7 +38,8 @@ def _about_conflicts(causes: set[str], remedies: Remedies) -> list[FileAnswer]:
         return [_SKIP, _CORRECT]
     columns, is_inside = remedies.values(TWO_VALUES, "column"), causes == {TWO_VALUES}
     answers = [_last_of(columns), DROP_BOTH] if is_inside else [_SKIP]
-    if summed := [*filter(is_quantity, columns)]:
+    scattered = remedies.values(TWO_VALUES, "several_tables")
+    if summed := [each for each in columns if is_quantity(each) and each not in scattered]:
         adding = FileAnswer(f"{listed(map(quoted, summed))} adds up", {"sum": summed})
         others = [each for each in columns if each not in summed]
         rest = [_SKIP] if not is_inside else [_last_of(others)] if others else []

@@ -249,9 +249,13 @@ class Comparison:
             text = f"no unit was found in the file, so the model's is assumed: {listed(assumed)}"
             yield advising(f"{text}; --unit COL=UNIT states another", "unit", weight=Weight.NOTE)
 
-    def contradiction(self, position: Position, path: str, detail: str) -> bool:
+    def contradiction(
+        self, position: Position, path: str, detail: str, *, in_one_table: bool
+    ) -> bool:
         """Does what `conflict` does, for a property to which two rows give different values."""
         self.remedies.offer(TWO_VALUES, "column", [self.staging.naming.header(path)])
+        if not in_one_table:
+            self.remedies.offer(TWO_VALUES, "several_tables", [self.staging.naming.header(path)])
         return self.conflict(position, TWO_VALUES, detail)
 
     def with_label_advice(self, cause: str, twin_id: str) -> str:

@@ -27,12 +27,14 @@ from twinledger.client.importing.plan import (
     OnConflict,
     ProgressCallback,
 )
+from twinledger.client.importing.recorded_hours import RecordedHours
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
 from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
+from twinledger.client.importing.second_names import find_second_names
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
@@ -244,8 +246,9 @@ class Planner:
             relationships.add(*key, position)
         await relationships.warn_of_hubs(self._session, self._seconds)
         comparison.corrections.reason = self._request.choices.reason
-        has_corrections = state.protocol_in_force > 1
-        samples = SampleComparison(comparison, self._session, reads, note, has_corrections)
+        recorded = RecordedHours(comparison, self._session, reads, state.protocol_in_force > 1)
+        second_names = await find_second_names(comparison, recorded)
+        samples = SampleComparison(comparison, recorded, note, second_names)
         for series in staging.series.values():
             await samples.add(series)
         router.plan_writes()

@@ -123,10 +123,11 @@ class RelationshipComparison:
                 if identity(values.setdefault(name, value)) != identity(value):
                     detail = f"{excerpt(name)} has two values in the import"
                     detail += f", the second in {entry.position}"
-                    if entry.is_from_table and type(value) in (int, float):
+                    may_add = entry.is_from_table and len({it.position.file for it in entries}) == 1
+                    if may_add and type(value) in (int, float):
                         detail += "; --sum COL adds up a quantity"
                     error = LedgerError(Code.BAD_VALUE, detail)
-                    if entry.is_from_table and is_quantity(name):
+                    if may_add and is_quantity(name):
                         comparison.remedies.offer(cause_of(error), "sum", [name])
                     raise error
         return values

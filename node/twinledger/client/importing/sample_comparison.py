@@ -1,19 +1,14 @@
-"""Decides which samples the ledger lacks, hour by hour.
-
-The ledger has a proven digest of each hour. If that is the digest of the file's first samples, as
-after an earlier or interrupted import, no sample needs to be fetched, and pruning does no harm.
-"""
+"""Decides which samples the ledger lacks, hour by hour."""
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
-from itertools import chain, groupby
+from itertools import groupby
 from operator import eq
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import has_private_name
 from twinledger.client.importing.classifying import Clash, Dialect, classify
 from twinledger.client.importing.comparison import Comparison, identity
@@ -22,6 +17,7 @@ from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail,
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import rename_advice
 from twinledger.client.importing.plan import TWO_READINGS, OnConflict
+from twinledger.client.importing.recorded_hours import Recorded, RecordedHours, start_of, windows
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import (
@@ -30,34 +26,20 @@ from twinledger.client.importing.staging import (
     sample_cells,
     selected,
 )
-from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
-    corrections_of_hours,
-    former_samples,
-    hour_of,
 )
-from twinledger.client.reading.series.recorded_samples import read_samples
-from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.records import Fate, Item, Position, advising
+from twinledger.files import shells
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import may_be_label
 from twinledger.inputs.unit_names import bare_symbol, read_unit
 from twinledger.inputs.units import SAME, is_unstated, quoted_unit, to_model
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.limits import HOUR_US
 from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import chain_samples
 
-_Recorded: TypeAlias = Sequence[tuple[int, Any]]
-
-_WINDOW_SAMPLES: Final = 100_000
-"""About so many samples are compared at a time."""
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
 _REPLACED: Final = advising(
     "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
@@ -90,16 +72,14 @@ class SampleComparison:
     def __init__(
         self,
         comparison: Comparison,
-        session: Session,
-        reads: Reads,
+        recorded: RecordedHours,
         note: Callable[[int], None],
-        has_corrections: bool,
+        second_names: Mapping[int, tuple[str, str]],
     ) -> None:
-        """`has_corrections` says whether the ledger's protocol has them."""
-        self._has_corrections = has_corrections
+        """`second_names` is the result of `find_second_names`."""
         self._comparison = comparison
-        self._session = session
-        self._reads = reads
+        self._recorded = recorded
+        self._second_names = second_names
         self._note = note
         self._corrects = bool(comparison.corrections.reason)
         self._may_undo = self._corrects and comparison.on_conflict is OnConflict.WRITE
@@ -108,9 +88,10 @@ class SampleComparison:
     async def add(self, series: StagedSeries) -> None:
         """Plans one series."""
         comparison, spool = self._comparison, self._comparison.staging.spool
-        if cause := self._fault(series):
+        cause, detail = self._second_names.get(series.number) or (self._fault(series), "")
+        if cause:
             count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
-            detail = f"{series}, all {count:,} samples"
+            detail = detail or f"{series}, all {count:,} samples"
             self._refuse(series.position, cause, detail, count=count)
             self._note(count)
             return
@@ -125,7 +106,7 @@ class SampleComparison:
             comparison.assume_unit(series.path, model_unit)
         as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
         as_written &= series.twin_id not in comparison.staging.routes
-        for window in _windows(spool.staged(series.number, str(series), as_written=as_written)):
+        for window in windows(spool.staged(series.number, str(series), as_written=as_written)):
             wanted = [self._wanted(series, each) for each in window]
             new = await self._new(series, [each for each in wanted if each.lines])
             if new and comparison.is_retired(series.twin_id):
@@ -187,6 +168,9 @@ class SampleComparison:
         options = self._comparison.renames(model, Slot.SERIES, self._headers[series.twin_id])
         advice = "--rename COL=NAME renames a column, and --ignore leaves it out"
         own = [options[header]] if header in options else []
+        if series.affixes.before and not series.affixes.is_of_rows:
+            rule = shells.quoted(f"{series.affixes}=NAME*")
+            advice, own = f"--rename {rule} changes the start of its name, {advice}", []
         advice = rename_advice(own) if own else advice
         detail = error.detail.replace(f" {series.path} ", f" {path_name(series.path)} ", 1)
         cause = advising(f"{detail}; {advice}", "rename ignore", error.code)
@@ -278,78 +262,20 @@ class SampleComparison:
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Returns the samples of some hours that are to be recorded."""
-        totals = await self._totals(series, hours)
-        former = await self._former(series, totals)
-        totals = {start: each for start, each in totals.items() if each.count}
-        recorded: dict[int, _Recorded | None] = {}
-        for hour in hours:
-            if (known := totals.get(_start(hour))) and known.count <= len(hour.lines):
-                first = hour.times_us[: known.count], hour.values[: known.count]
-                if chain_samples(ZERO_HASH, *first) == known.digest:
-                    recorded[known.from_us] = [*zip(*first, strict=True)]
-        differing = [it for it in map(_start, hours) if it in totals and it not in recorded]
-        recorded |= await self._fetched(series, differing, totals)
+        totals = await self._recorded.totals(series, hours)
+        former = await self._recorded.former(series, totals)
+        recorded = await self._recorded.samples(series, hours, totals)
         new = []
         for hour in hours:
-            if (of_hour := recorded.get(_start(hour), ())) is None:
+            if (of_hour := recorded.get(start_of(hour), ())) is None:
                 position = self._position(hour, 0)
                 self._refuse(position, _PRUNED, str(series), count=len(hour.lines))
             else:
                 new.append(self._missing(series, hour, of_hour, former))
         return [each for each in new if each.lines]
 
-    async def _former(self, series: StagedSeries, totals: dict[int, Totals]) -> FormerSamples:
-        """Returns the samples that corrections have taken out of some hours."""
-        hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
-        corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
-        return former_samples(chain.from_iterable(corrections.values()))
-
-    async def _totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
-        """Returns the totals of the hours in a window that ever had samples in the ledger."""
-        twin = whole(self._comparison.existing.get(series.twin_id))
-        if twin is None or not hours:
-            return {}
-        from_us, to_us = _start(hours[0]), _start(hours[-1]) + HOUR_US
-        spans = [(it.earliest_us, it.latest_us) for it in twin.series if it.name == series.path]
-        request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
-        # A series that this identity may not read is not listed. Asking then fails, as it should.
-        if not twin.partial and not any(first < to_us and last >= from_us for first, last in spans):
-            whole_range = await self._reads.totals(request, None) if self._has_corrections else []
-            if not any(each.corrections for each in whole_range):  # it may have had samples here
-                return {}
-        request.hourly = True
-        return {
-            it.from_us: it for it in await self._reads.totals(request, None) if it.first_version
-        }
-
-    async def _fetched(
-        self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
-    ) -> dict[int, _Recorded | None]:
-        """Returns the recorded samples of some hours; None for an hour whose blocks are pruned."""
-        if not starts:
-            return {}
-        count = sum(it.count for start, it in totals.items() if starts[0] <= start <= starts[-1])
-        if len(starts) == 1 or count <= _WINDOW_SAMPLES:
-            span = Timestamp(starts[0]), Timestamp(starts[-1] + HOUR_US)
-            try:
-                samples = await read_samples(
-                    self._session, self._reads, series.twin_id, series.path, *span
-                )
-            except LedgerError as error:
-                if error.code is not Code.PRUNED:
-                    raise
-                if len(starts) == 1:
-                    return {starts[0]: None}
-            else:
-                by_hour = defaultdict[int, list[tuple[int, Any]]](list)
-                for sample in samples:
-                    by_hour[hour_of(sample[0])].append(sample)
-                return {start: by_hour[start] for start in starts}
-        earlier = await self._fetched(series, starts[: len(starts) // 2], totals)
-        return earlier | await self._fetched(series, starts[len(starts) // 2 :], totals)
-
     def _missing(
-        self, series: StagedSeries, hour: Hour, recorded: _Recorded, former: FormerSamples
+        self, series: StagedSeries, hour: Hour, recorded: Recorded, former: FormerSamples
     ) -> Hour:
         """Returns the samples of an hour that are not among the recorded ones, and no conflict."""
         count = len(recorded)
@@ -400,24 +326,5 @@ class SampleComparison:
         return Position(self._comparison.staging.files[hour.files[index]], hour.lines[index])
 
 
-def _start(hour: Hour) -> int:
-    return hour_of(hour.times_us[0])
-
-
 def _has_equal_times(hour: Hour) -> bool:
     return any(map(eq, hour.times_us, hour.times_us[1:]))
-
-
-def _windows(hours: Iterable[Hour]) -> Iterator[list[Hour]]:
-    """Groups hours so that one call returns the totals of each group."""
-    window: list[Hour] = []
-    count = 0
-    for hour in hours:
-        is_far = window and _start(hour) - _start(window[0]) >= PAGE_SIZE * HOUR_US
-        if is_far or count >= _WINDOW_SAMPLES:
-            yield window
-            window, count = [], 0
-        window.append(hour)
-        count += len(hour.lines)
-    if window:
-        yield window

@@ -17,6 +17,8 @@ from twinledger.client.samples import are_plain, sample_of
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
     ENTRIES_MAX,
+    NO_AFFIXES,
+    Affixes,
     EarlierModels,
     Fate,
     Gaps,
@@ -58,7 +60,7 @@ _FUTURE: Final = Finding(
 
 @dataclass(slots=True)
 class StagedSeries:
-    """A series whose samples are in the spool, under its `number`."""
+    """A series whose samples are in the spool, under its `number`. See `SampleRun`."""
 
     number: int
     twin_id: str
@@ -68,6 +70,9 @@ class StagedSeries:
     units: tuple[str, ...] = ()
     lacks_unit: bool = False
     column: str = ""
+    affixes: Affixes = NO_AFFIXES
+    former_affixes: tuple[Affixes, ...] = ()
+    bare_name: str = ""
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -253,7 +258,10 @@ class Staging:
     def _stage(self, key: tuple[str, str], run: SampleRun) -> None:
         if key not in self.series:
             position = Position(run.file, run.lines[0])
-            self.series[key] = StagedSeries(len(self.series), *key, position)
+            series = self.series[key] = StagedSeries(len(self.series), *key, position)
+            if run.former_affixes:
+                series.affixes, series.former_affixes = run.affixes, run.former_affixes
+                series.bare_name = run.affixes.inside(run.series)
         file = self._file_numbers.setdefault((run.file, run.unit), len(self.files))
         if file == len(self.files):
             self.files.append(run.file)

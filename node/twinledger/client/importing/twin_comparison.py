@@ -222,7 +222,12 @@ class TwinComparison:
                 if key in values and identity(values[key]) != identity(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
                     detail = f"{_subject(twin_id, key)} is {both}"
-                    if not self._comparison.contradiction(entry.position, key[1], detail):
+                    if not self._comparison.contradiction(
+                        entry.position,
+                        key[1],
+                        detail,
+                        in_one_table=entry.position.file == entries[0].position.file,
+                    ):
                         left_out.add(key)
                 values[key] = value
         for key in left_out:

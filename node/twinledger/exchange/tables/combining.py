@@ -7,11 +7,10 @@ from pathlib import PurePath
 from typing import Final, Literal
 
 from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
-from twinledger.exchange.records import Gaps, Note, Record, RelationshipEntry, SampleRun, TwinEntry
+from twinledger.exchange.records import Gaps, Note, Record, SampleRun
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.asking.siblings import only_answers, read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.quantities import SharedParts
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -53,20 +52,18 @@ class Combination:
         spans: dict[tuple[str, str], dict[str, tuple[int, int]]] = {}
         is_apart = combine == "apart"
         may_mix = is_apart or (not combine and (self._mapping.twin or self._kind == "sheet"))
-        parts = SharedParts(self._name, self._kind, self._mapping)
         for table in self._readers:
             prefix = (yield from self._prefix(table)) if is_apart and table else ""
             for record in self._read(table):
                 if isinstance(record, SampleRun) and record.times_us and may_mix:
-                    record.series = " ".join(filter(None, (prefix, record.series)))
+                    if prefix:
+                        record.add_prefix(f"{prefix} ")
                     if not (is_apart and "" in dict(record.sensor)):  # a serial number decides
                         by_table = spans.setdefault((record.twin, record.series), {})
                         times_us = [*record.times_us, *by_table.get(table, ())]
                         by_table[table] = min(times_us), max(times_us)
                         if self._kind == "sheet":  # at once, since a trial reading ends early
                             self._check_one_sensor(record.series, by_table, is_apart=is_apart)
-                elif count > 1 and isinstance(record, TwinEntry | RelationshipEntry):
-                    parts.check(table, record)
                 yield record
         for (_, series), by_table in spans.items():
             self._check_one_sensor(series, by_table, is_apart=is_apart)

@@ -5,13 +5,14 @@ Such rows become one. In a parts list, twice four bolts must not quietly become 
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
+from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
-from twinledger.exchange.questions import Doubts, FileAnswer, FileQuestion, ambiguity
+from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry, advising
 from twinledger.exchange.tables.cells import Kind, kind_of, written
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, argument, first_block, folded, quoted
+from twinledger.exchange.tables.table import Table, first_block, folded, quoted
 from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.patterns import lazy_pattern
@@ -32,6 +33,7 @@ _Key: TypeAlias = tuple[tuple[str, ...], str]
 """A twin's name or a relationship's three, and the name of a property."""
 
 
+@lru_cache(maxsize=4096)
 def is_quantity(header: str) -> bool:
     """Returns whether a column is called like one that counts or measures parts."""
     return bool(_QUANTITY.search(folded(header)))
@@ -169,42 +171,26 @@ class Quantities:
         return [((names, it), values[it], line) for it in self._columns if it in values]
 
 
-class SharedParts:
-    """Stops at a part that has a quantity in several sheets, or in several tables of a package."""
-
-    def __init__(self, name: str, kind: str, mapping: TableMapping) -> None:
-        self._name, self._kind, self._mapping = name, kind, mapping
-        renamed = (each.rpartition("=") for each in (*mapping.column, *mapping.rename))
-        self._headers = {new: old for old, _, new in renamed if old}
-        self._tables: dict[tuple[str, ...], str] = {}
-
-    def check(self, table: str, record: TwinEntry | RelationshipEntry) -> None:
-        """Raises FILE_AMBIGUOUS, or with --sum BAD_REQUEST, if another table has counted a part."""
-        is_twin = isinstance(record, TwinEntry)
-        names, values = _names_and_values(record)
-        numbers = [
-            self._headers.get(key, key) for key, it in values.items() if type(it) in (int, float)
-        ]
-        if summed := self._mapping.sum:
-            counts = bool(numbers) and {*summed} != {"none"}
-        else:
-            words = map(folded, (*numbers, *values, self._mapping.id or "", *self._mapping.relate))
-            counts = any(map(is_quantity, numbers)) and (
-                not is_twin or any(map(_OF_PARTS_LISTS.search, words))
-            )
-        if not (counts and record.is_from_table) or len(self._tables) > ENTRIES_MAX:
-            return  # no import takes more entries
-        if (first := self._tables.setdefault(names, table)) != table:
-            problem = (
-                f"{argument(first)} and {argument(table)} both count {quoted(' '.join(names))},"
-                f" and quantities are added up only within one {self._kind}"
-            )
-            advice = f"put the rows into one {self._kind}, or count them once with --sum none"
-            if summed:
-                raise LedgerError(Code.BAD_REQUEST, f"{self._name}: {problem}; put them into one")
-            once = [FileAnswer("a repeated row counts once", {"sum": ["none"]})]
-            question = FileQuestion.of((self._name, 0), problem, advice, once)
-            raise ambiguity([question._replace(options=("sum",))])
+def counted_parts(
+    record: TwinEntry | RelationshipEntry, mapping: TableMapping
+) -> list[tuple[_Key, float]]:
+    """Returns the numbers of a record that may count a part, for a caller without its table."""
+    if {*mapping.sum} == {"none"}:
+        return []
+    names, values = _names_and_values(record)
+    renamed = (each.rpartition("=") for each in (*mapping.column, *mapping.rename))
+    headers = {new: old for old, _, new in renamed if old}
+    numbers = {key: headers.get(key, key) for key, it in values.items() if type(it) in (int, float)}
+    if mapping.sum:
+        summed = {*map(folded, mapping.sum)}
+        by_number = any(map(str.isdecimal, (*summed, *headers.values())))
+        keys = [key for key, it in numbers.items() if by_number or folded(it) in summed]
+    else:
+        keys = [key for key, it in numbers.items() if is_quantity(it)]
+        words = map(folded, (*numbers.values(), *values, mapping.id or "", *mapping.relate))
+        if keys and isinstance(record, TwinEntry) and not any(map(_OF_PARTS_LISTS.search, words)):
+            return []
+    return [((names, it), values[it]) for it in keys]
 
 
 def _names_and_values(

@@ -173,15 +173,6 @@ def test_an_ods_file_may_have_its_type_only_in_the_manifest(tmp_path):
     assert "Plzeň" in read(tmp_path, ods(typed="META-INF/manifest.xml"), id=HEADER[0]).twins
 
 
-def test_a_part_in_two_sheets_counts_once_only_on_request(tmp_path):
-    rows = [["Part", "Qty"], ["Nut", 8]]
-    content = xlsx(A=rows, B=rows)
-    for summed, code in (([], Code.FILE_AMBIGUOUS), (["Qty"], Code.BAD_REQUEST)):
-        with refused(code, "A and B both count 'Nut'"):
-            read(tmp_path, content, id="Part", sheet="*", sum=summed)
-    assert [*read(tmp_path, content, id="Part", sheet="*", sum="none").twins] == ["Nut"]
-
-
 def test_a_workbook_of_registers_is_offered_whole_and_then_asked_for_names(tmp_path):
     rows = [["Tag", "Type"], ["T1", "Tank"], ["T2", "Tank"]]
     for given, offered in (({}, {"sheet": "*"}), ({"sheet": "*"}, {"id": "Tag"})):

@@ -19,6 +19,8 @@ _MARKS_MAX: Final = 6
 _VALUES_MAX: Final = 200
 _STRAY_SHARE: Final = 0.1
 """Fewer words than this among numbers are no reason to make texts of them all."""
+_EITHER_OR: Final = ("former_rename", "new_rename"), ("rename", "label"), ("unit", "model_unit")
+"""The last word of each is its option."""
 _LABELS: Final = {
     "gap": "a value is missing where it says {}",
     "text": "keep {} as texts, which have no totals",
@@ -28,6 +30,8 @@ _LABELS: Final = {
     "model_unit": "the values are in the model's unit already",
     "sum": "{} adds up",
     "rename": "use the model's names",
+    "former_rename": "these are the ledger's sensors, so continue their series",
+    "new_rename": "record all samples in new series, beside those in the ledger",
     "label": "{} is a free label, and not the model",
 }
 
@@ -66,8 +70,8 @@ class Remedies:
     def answers(self, counts: Mapping[str, int], kept: int) -> list[FileAnswer]:
         """Returns answers for refusals, counted by cause. `kept` counts the accepted items."""
         answers: list[FileAnswer] = []
-        for about_model, unit in product(("rename", "label"), ("unit", "model_unit")):
-            options = "gap", "text", "convert", "sum", "time", unit, about_model
+        for choices in product(*_EITHER_OR):
+            options = "gap", "text", "convert", "sum", "time", *reversed(choices)
             keeping, rest = self._keeping(counts, kept, options)
             if keeping and (answer := together(*keeping, *_skipping(rest))) not in answers:
                 answers.append(answer)
@@ -93,7 +97,7 @@ class Remedies:
         answers = [
             FileAnswer(
                 _LABELS[key].format(listed(map(quoted, values))),
-                {key.removeprefix("model_"): (*values,)},
+                {key.rpartition("_")[2]: (*values,)},
             )
             for key, values in chosen.items()
         ]

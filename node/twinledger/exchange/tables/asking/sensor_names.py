@@ -39,7 +39,8 @@ class SensorNames:
             if type(record) is SampleRun and record.sensor and mapping.combine != "join":
                 if mapping.combine == "apart":
                     serials = [name for header, name in record.sensor if not header]
-                    record.series = "/".join([*serials, record.series])
+                    for serial in reversed(serials):
+                        record.add_prefix(f"{serial}/")
                 self._check(record, read, own)
             yield record
 

@@ -68,7 +68,7 @@ def read_parts(
             label = _label(heading, number, labels)
             for record in read(part, options.of(part)):
                 if mapping.parts == "apart" and isinstance(record, SampleRun):
-                    record.series = f"{label}/{record.series}"
+                    record.add_prefix(f"{label}/")
                 yield record
         # Where the times begin again, the same title is that of another sensor.
         labels = dict.fromkeys(labels) if body.begins_again else labels

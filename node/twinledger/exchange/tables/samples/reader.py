@@ -9,6 +9,8 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import (
+    NO_AFFIXES,
+    Affixes,
     Fate,
     Gaps,
     Item,
@@ -111,6 +113,7 @@ class SampleReader:
         self._good = {each.strip().casefold() for each in mapping.good}
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[SeriesKey] = set()
+        self._affixes: dict[str, Affixes] = {}
         self._rows = SampleRows(table)
         self._unlisted: set[str] = set()
         self._bad_qualities: Counter[str] = Counter()
@@ -234,10 +237,15 @@ class SampleReader:
         sensor = [label for index, label in labels.items() if index not in units.values()]
         if sensor and not any(sensor):
             return ""
-        name = "/".join(filter(None, (*(each or "-" for each in sensor), name)))
         unit = labels.get(units.get(column, -1))
-        name = name or self._table.header[column]
-        return f"{name} [{unit}]" if unit else name
+        *outer, name = [*filter(None, (*(each or "-" for each in sensor), name))] or [""]
+        affixes = Affixes(
+            tuple(f"{each}/" for each in outer), f" [{unit}]" if unit else "", is_of_rows=True
+        )
+        name = affixes.around(name or self._table.header[column])
+        if self._tags is None and name not in self.layout.new_names:
+            self._affixes[name] = affixes
+        return name
 
     def _all_cells(self) -> Iterator[tuple[SeriesKey, Sequence[int], Sequence[Any]]]:
         for whole in self._table.blocks():
@@ -295,6 +303,7 @@ class SampleReader:
             part = slice(start, start := start + count)
             samples = times_us[part], values[part], lines[part]
             run = SampleRun(self._table.name, *names, *samples, texts=texts[part])
+            run.affixes = self._affixes.get(key.series, NO_AFFIXES)
             yield self._types.with_unit(run, key, beside, self._values)
 
     def _unlisted_tag(self, tag: str, count: int) -> Loss:

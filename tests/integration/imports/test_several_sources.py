@@ -1,0 +1,182 @@
+"""Sources that gain a sensor between two imports, and parts that several tables count."""
+
+import io
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+import xlsxwriter
+
+from tests.support.ledger.refusals import refused
+from twinledger.ledger.errors import Code
+from twinledger.ledger.escapes import path_name
+
+
+def log(*rows, header="time,Temp", first=0):
+    return [header, *(f"2026-03-01T08:{i:02}Z,{it}" for i, it in enumerate(rows, first))]
+
+
+def named(sensor, *values):
+    return log(*(f"{sensor},{it}" for it in values), header="time,sensor,Temp")
+
+
+OLD, GROWN, OTHER = log(1, 2), log(1, 2, 3), log(7, 8, 9)
+APART, SHEETS = {"combine": "apart"}, {"combine": "apart", "sheet": "*"}
+
+
+def write(folder, **files):
+    """Writes a CSV file for each list of lines, and a workbook for each dict of such lists."""
+    for name, content in files.items():
+        if isinstance(content, list):
+            Path(folder, f"{name}.csv").write_text("\n".join(content) + "\n")
+            continue
+        with xlsxwriter.Workbook(Path(folder, f"{name}.xlsx")) as book:
+            for title, lines in content.items():
+                sheet = book.add_worksheet(title)
+                for row, line in enumerate(lines):
+                    sheet.write_row(
+                        row, 0, [int(it) if it.isdecimal() else it for it in line.split(",")]
+                    )
+
+
+class Site:
+    def __init__(self, ledger, folder):
+        self.ledger, self.folder, self.twin = ledger, folder, uuid4().hex
+
+    def plan(self, options, **files):
+        write(self.folder, **files)
+        return self.ledger.imports.plan(self.folder, twin=self.twin, **options)
+
+    def run(self, options, **files):
+        self.ledger.imports.run(self.plan(options, **files))
+        twins = self.ledger.twins
+        paths = [it.name for it in twins.get(self.twin).series]
+        return {path_name(it): [*twins.samples(self.twin, it).values] for it in paths}
+
+
+@pytest.fixture
+def site(ledger, tmp_path):
+    return Site(ledger, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("first", "before", "then", "after", "names"),
+    [
+        ({}, {"a": OLD}, APART, {"a": GROWN, "a b": OTHER}, ("Temp", "a b Temp")),
+        ({}, {"s=a": OLD}, APART, {"s=a": GROWN, "s=b": OTHER}, ("Temp", "s=b Temp")),
+        (
+            APART,
+            {"a": {"Raw": OLD}},
+            SHEETS,
+            {"a": {"Raw": GROWN, "B": OTHER}},
+            ("a Temp", "a B Temp"),
+        ),
+        (
+            {},
+            {"a": named("x", 1, 2)},
+            {"group_by": "sensor"},
+            {"a": named("x", 1, 2, 3) + named("y", 7, 8, 9)[1:]},
+            ("Temp", "y/Temp"),
+        ),
+        (
+            {},
+            {"a": ["Hall", *OLD]},
+            {"parts": "apart"},
+            {"a": ["Hall", *GROWN, "Roof", *OTHER]},
+            ("Temp", "Roof/Temp"),
+        ),
+        (
+            SHEETS,
+            {"a": {"Raw": OLD, "B": OTHER}},
+            APART | {"sheet": "Raw"},
+            {"a": {"Raw": GROWN, "B": OTHER}},
+            ("a Raw Temp", "a B Temp"),
+        ),
+    ],
+)
+def test_a_sensor_keeps_its_series_when_a_second_one_appears(
+    site, first, before, then, after, names
+):
+    site.run(first, **before)
+    plan = site.plan(then, **after)
+    assert [it.count for it in plan.refusals] == [3]
+    kept = plan.answers[0].added_to(then)
+    assert site.run(kept) == dict(zip(names, ([1, 2, 3], [7, 8, 9]), strict=True))
+    assert site.plan(kept).new.samples == 0
+    assert site.plan(then).refusals
+
+
+def test_samples_are_recorded_again_on_request_and_then_without_a_question(site):
+    site.run({}, a=OLD)
+    again = site.plan(APART, b=OTHER).answers[1].added_to(APART)
+    assert site.run(again) == {"Temp": [1, 2], "a Temp": [1, 2], "b Temp": [7, 8, 9]}
+    assert site.run(APART, a=GROWN)["a Temp"] == [1, 2, 3]
+
+
+def test_an_alarm_that_two_sensors_lack_does_not_make_them_one(site):
+    header = "time,Temp,Alarm"
+    site.run({}, a=log("1,0", "2,0", header=header))
+    plan = site.plan(APART, b=log("7,0", "8,0", header=header), c=log(0, 0, header="time,Alarm"))
+    assert plan.answers[0].options == {"rename": ("a *=*",)}
+    assert not any(site.plan(it.added_to(APART)).refusals for it in plan.answers[:2])
+
+
+def test_no_answer_guesses_which_of_two_equal_sensors_was_recorded(site):
+    site.run({}, a=OLD)
+    assert [it.options for it in site.plan(APART, b=OLD).answers] == [
+        {"rename": ("a *=a *", "b *=b *")}
+    ]
+
+
+def test_renames_never_join_sensors_and_an_unused_one_is_named(site):
+    with refused(Code.BAD_REQUEST, "would mix the series 'a Temp' and 'b Temp'"):
+        site.plan(APART | {"rename": ["a *=*", "b *=*"]}, a=OLD, b=log(5, first=9))
+    assert "no series to rename that are called 'c *'" in str(
+        site.plan(APART | {"rename": "c *=*"})
+    )
+
+
+def test_a_column_with_a_star_is_renamed_like_any_other(site):
+    assert site.run({"rename": "u*=v*"}, a=log("1,2", header="time,u*,ux")) == {
+        "v*": [1],
+        "ux": [2],
+    }
+
+
+@pytest.mark.parametrize("way", ["files", "folder", "sheets", "streams"])
+@pytest.mark.parametrize(
+    ("lines", "options"),
+    [
+        (["Part,Qty", "Nut,8"], {"id": "Part"}),
+        (["source,name,target,Qty", "Pump,has,Nut,8"], {"create_missing": True, "column": "Qty"}),
+    ],
+)
+def test_a_part_in_two_tables_counts_once_only_on_request(ledger, tmp_path, way, lines, options):
+    write(
+        tmp_path,
+        **({"a": {"A": lines, "B": lines}} if way == "sheets" else {"a": lines, "b": lines}),
+    )
+
+    def plan(**more):
+        paths = sorted(tmp_path.iterdir())
+        streams = [io.BytesIO(it.read_bytes()) for it in paths]
+        sources = {"folder": [tmp_path], "streams": streams}.get(way, paths)
+        return ledger.imports.plan(*sources, sheet="*", **options, **more)
+
+    with refused(Code.FILE_AMBIGUOUS, "--sum none"):
+        plan()
+    with refused(Code.BAD_REQUEST, "put the rows into one table"):
+        plan(sum="Qty")
+    assert "1 merged" in str(plan(sum="none"))
+
+
+def test_a_file_that_is_named_twice_counts_once(ledger, file):
+    name = file("Part,Qty", "Nut,8")
+    assert ledger.imports.plan(name, Path(name).resolve(), id="Part", sum="Qty").new.twins == 1
+
+
+def test_different_quantities_in_two_files_are_a_conflict_that_no_sum_settles(ledger, file):
+    plan = ledger.imports.plan(
+        file("Part,Qty", "Nut,8"), file("Part,Qty", "Nut,4", name="b.csv"), id="Part"
+    )
+    assert [[*it.options] for it in plan.answers] == [["on_conflict"]] * 2
