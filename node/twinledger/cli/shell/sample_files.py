@@ -196,7 +196,7 @@ class SampleSource:
                     yield samples
 
     def _earlier(self, path: Path, *, is_literal: bool, has_one_time: bool) -> SampleFile:
-        mapping, skipped = self._options, list[int]()
+        mapping = self._options
         for attempts_left in reversed(range(_QUESTIONS_MAX)):
             try:
                 table = open_table(path, self.name, mapping)
@@ -205,8 +205,7 @@ class SampleSource:
                 if stating and not (mapping.zone or any(map(_EARLIER_ZONE.search, stating))):
                     mapping = replace(mapping, zone="UTC")
                 if is_literal:
-                    skipped = _wrapped_first_lines(table)
-                    table.blocks = partial(_literal, table.blocks, max(skipped, default=0))
+                    table.blocks = partial(_literal, table.blocks)
                     mapping = replace(mapping, totals="keep")
                 if has_one_time and not mapping.time:
                     columns = SampleReader(
@@ -224,10 +223,6 @@ class SampleSource:
         how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
         how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
         how += ["cells are literal, and each row with a time counts"] * is_literal
-        if skipped:
-            how += [
-                f"the readings up to line {skipped[-1]} are taken for a heading, and NOT PROVEN"
-            ]
         how += [f"the column {argument(each)} is ignored" for each in mapping.ignore]
         how += [f"the time is in {argument(each)}" for each in mapping.time]
         samples.notes.insert(0, ", ".join(how))
@@ -317,19 +312,7 @@ class SampleSource:
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
 
 
-def _wrapped_first_lines(table: Table) -> list[int]:
-    """Returns the first lines of data if wrappers hide all their times and numbers."""
-    block, lines = first_block(table), []
-    for line, cells in map(block.row, range(len(block.lines))):
-        texts = [written(_literal_cell(each)) for each in cells]
-        is_wrapped = any(isinstance(each, Unwrapped) for each in cells)
-        if not is_wrapped or any(looks_like_time(it) or numeral_of(it) for it in texts):
-            break
-        lines.append(line)
-    return lines
-
-
-def _literal(blocks: Callable[[], Iterator[Block]], heading_end: int) -> Iterator[Block]:
+def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
     for block in blocks():
         width = len(block.columns)
         rows = [*map(block.row, range(len(block.lines)))]
@@ -338,11 +321,7 @@ def _literal(blocks: Callable[[], Iterator[Block]], heading_end: int) -> Iterato
             for (line, cells), _ in block.remarks
             if len(cells) == width and any(map(looks_like_time, map(written, cells)))
         )
-        rows = [
-            (line, [*map(_literal_cell, cells)])
-            for line, cells in sorted(rows)
-            if line > heading_end
-        ]
+        rows = [(line, [*map(_literal_cell, cells)]) for line, cells in sorted(rows)]
         yield Block.of(rows, width, block.misfits)
 
 

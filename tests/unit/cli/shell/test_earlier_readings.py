@@ -100,12 +100,6 @@ def test_minutes_that_repeat_were_preferred_to_a_count_with_seconds():
     assert {time_us for it in readings for time_us in it.times_us} == {1773446460 * 10**6}
 
 
-@pytest.mark.parametrize(
-    ("first", "is_lost"), [("'{},'73.9", True), ("'{},73.9", False), ("{},'73.9", False)]
-)
-def test_only_a_wholly_wrapped_first_row_may_be_missing_and_is_then_named(first, is_lost):
-    source = SampleSource("a", f"time,°C\n{first}\n{{}},74\n".format(*DAYS).encode())
-    assert source.usual().values == [73.9, 74]
-    notes = [it.notes[0] for it in source.earlier_readings() if it.values == [74]]
-    assert bool(notes) is is_lost
-    assert all("up to line 2 are taken for a heading, and NOT PROVEN" in it for it in notes)
+def test_no_reading_overlooks_a_wrapped_first_row_which_anybody_could_add():
+    source = SampleSource("a", "time,°C\n'{},'73.9\n{},74\n".format(*DAYS).encode())
+    assert {len(it.values) for it in (source.usual(), *source.earlier_readings())} == {2}
