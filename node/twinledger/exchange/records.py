@@ -100,20 +100,38 @@ class RelationshipEntry(NamedTuple):
 class Affixes(NamedTuple):
     """The texts around a series' name that tell its sensor from others, such as "north ".
 
-    `is_of_rows` says that all come from --group-by, so that --rename also takes the whole name.
+    Attributes:
+        before: The names of tables, parts and sensors, each with its separator.
+        after: A unit.
+        groups: How many of `before`, from its end, are cells of the rows.
+        implied: A name such as "value", which is left out after these cells.
     """
 
     before: tuple[str, ...] = ()
     after: str = ""
-    is_of_rows: bool = False
+    groups: int = 0
+    implied: str = ""
 
     def around(self, name: str) -> str:
         """Returns a name with these texts."""
-        return "".join((*self.before, name, self.after))
+        start = "".join(self.before)
+        return (start.removesuffix("/") if name == self.implied else start + name) + self.after
 
     def inside(self, name: str) -> str:
         """Undoes `around`."""
+        if name == self.around(self.implied):
+            return self.implied
         return name.removeprefix("".join(self.before)).removesuffix(self.after)
+
+    def exchanged(self, name: str, others: "Affixes") -> str:
+        """Returns a name that has these texts, with others in their place."""
+        if self.implied and "".join(others.before).endswith(self.before[-self.groups :]):
+            others = others._replace(implied=self.implied)
+        return others.around(self.inside(name))
+
+    def with_prefix(self, prefix: str, index: int = 0) -> "Affixes":
+        """Returns these with one more text before the name."""
+        return self._replace(before=(*self.before[:index], prefix, *self.before[index:]))
 
     def __str__(self) -> str:
         return self.around("*")
@@ -144,6 +162,7 @@ class SampleRun:
         column: What --unit calls the series, if it has a unit.
         affixes: The part of `series` that keeps sensors apart.
         former_affixes: Those with which an earlier import may have recorded the series.
+        fuller_names: The names that it would have beside other sensors, with their affixes.
     """
 
     file: str
@@ -159,11 +178,12 @@ class SampleRun:
     column: str = field(default="", compare=False)
     affixes: Affixes = field(default=NO_AFFIXES, compare=False)
     former_affixes: tuple[Affixes, ...] = field(default=(), compare=False)
+    fuller_names: tuple[tuple[str, Affixes], ...] = field(default=(), compare=False)
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""
         self.series = prefix + self.series
-        self.affixes = Affixes((prefix, *self.affixes.before), self.affixes.after)
+        self.affixes = self.affixes.with_prefix(prefix)
 
 
 RUN_SAMPLES_MAX = 100_000

@@ -41,6 +41,22 @@ def pasted(line):
     return invoke(*subprocess.check_output(["/bin/sh", "-c", script], text=True).split("\0")[:-1])
 
 
+def on_terminal(layout, words, typed):
+    program = [Path(sys.executable).with_name("twinledger"), *shlex.split(words)]
+    ours, theirs = pty.openpty()
+    streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+    with subprocess.Popen([*program, "--devnet", layout.path], **streams) as process:
+        os.close(theirs)
+        os.write(ours, typed)
+        output = b""
+        with suppress(OSError), os.fdopen(ours, "rb", buffering=0) as terminal:
+            while part := terminal.read(4096):
+                output += part
+    text = output.decode()
+    assert process.returncode == 0, text
+    return text
+
+
 def test_one_printed_command_loads_the_file(command, file, ledger):
     word = "it's $(touch x) `touch x`"
     name = file(*(each.replace("ERR", word) for each in LOGGER), name="a b\x1b'%s.csv")
@@ -100,18 +116,7 @@ def test_a_terminal_is_asked_and_each_file_keeps_its_answers(file, layout):
     file(*LOGGER)
     file("Time (UTC+1),Head [m]", "2026-03-01 08:00,1", name="clear.csv")
     words = "import data.csv clear.csv --twin asked --time-format dmy --save-mapping m.toml"
-    program = [Path(sys.executable).with_name("twinledger"), *shlex.split(words)]
-    ours, theirs = pty.openpty()
-    streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
-    with subprocess.Popen([*program, "--devnet", layout.path], **streams) as process:
-        os.close(theirs)
-        os.write(ours, b"1\nMars\n1\nAsia/Tokyo\n1\ny\n\x04")
-        output = b""
-        with suppress(OSError), os.fdopen(ours, "rb", buffering=0) as terminal:
-            while part := terminal.read(4096):
-                output += part
-    text = output.decode()
-    assert process.returncode == 0, text
+    text = on_terminal(layout, words, b"1\nMars\n1\nAsia/Tokyo\n1\ny\n\x04")
     assert "3 | 1/2/2026 08:10 | ERR" in text
     assert "That does not work" in text
     assert "-     1, 3          2026-01-31T23:00:00Z" in text
@@ -161,3 +166,29 @@ def test_files_of_different_sensors_get_one_command_that_keeps_them_apart(comman
     assert pasted(apart.replace("<fill in ZONE>", "UTC")).exit_code == 0
     ledger.linearize()
     assert [*ledger.twins.samples("house", "freezer/t").values] == [-18, -19]
+
+
+def test_a_folder_that_gains_a_sensor_goes_on_with_its_saved_names(command, file, ledger, layout):
+    Path("logs").mkdir()
+    rows = "time,Temp", f"{A},1", f"{B},2"
+    file(*rows, name="logs/oak.csv")
+    command(
+        "import", "logs", "--twin", "kilns", "--rename", "Temp=air", "--save-mapping", "m", "-y"
+    )
+    file("time,Temp", f"{A},7", name="logs/ash.csv")
+    words = "import logs --mapping m --combine apart"
+    kept, _, _ = commands(command(*words.split(), "-y").stderr)
+    assert pasted(kept).exit_code == 0
+    for name in ("oak", "ash"):
+        file("time,Temp", "2026-03-01 09:00,3", name=f"logs/{name}.csv")
+    on_terminal(layout, f"{words} --rename 'oak *=*'", b"2\ny\n\x04")
+    ledger.linearize()
+    assert len(ledger.twins.get("kilns").series) == 2
+    assert [*ledger.twins.samples("kilns", "air").values] == [1, 2, 3]
+
+
+@pytest.mark.parametrize(("sources", "typed"), [(".", b"1\n\x04"), ("a.csv b.csv", b"1\ny\n\x04")])
+def test_a_terminal_is_asked_about_a_part_in_two_tables(file, layout, sources, typed):
+    for name in ("a.csv", "b.csv"):
+        file("Part,Qty", "Washer,8", name=name)
+    assert "1 merged" in on_terminal(layout, f"import {sources} --id Part --dry-run", typed)

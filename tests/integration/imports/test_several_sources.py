@@ -129,8 +129,8 @@ def test_no_answer_guesses_which_of_two_equal_sensors_was_recorded(site):
 
 
 def test_renames_never_join_sensors_and_an_unused_one_is_named(site):
-    with refused(Code.BAD_REQUEST, "would mix the series 'a Temp' and 'b Temp'"):
-        site.plan(APART | {"rename": ["a *=*", "b *=*"]}, a=OLD, b=log(5, first=9))
+    with refused(Code.BAD_REQUEST, "would mix 'a *' and 'b *' in the series 'Temp'"):
+        site.plan(APART | {"rename": ["a *=*", "b *=*"]}, a=OLD, b=OTHER)
     assert "no series to rename that are called 'c *'" in str(
         site.plan(APART | {"rename": "c *=*"})
     )
@@ -180,3 +180,54 @@ def test_different_quantities_in_two_files_are_a_conflict_that_no_sum_settles(le
         file("Part,Qty", "Nut,8"), file("Part,Qty", "Nut,4", name="b.csv"), id="Part"
     )
     assert [[*it.options] for it in plan.answers] == [["on_conflict"]] * 2
+
+
+def test_yearly_files_continue_one_series_and_none_is_forgotten(site):
+    site.run({}, **{"a-2025": [it.replace("2026", "2025") for it in OLD], "a-2026": GROWN})
+    assert site.plan(APART | {"rename": "a-2025 *=*"}, b=OTHER).refusals
+    kept = site.plan(APART).answers[0].added_to(APART)
+    assert site.run(kept) == {"Temp": [1, 2, 1, 2, 3], "b Temp": [7, 8, 9]}
+
+
+@pytest.mark.parametrize(("column", "second"), [("Temp", "ash/Temp"), ("value", "ash")])
+def test_a_sensor_that_comes_alone_stays_out_of_the_series_of_another(site, column, second):
+    header = f"time,Sensor ID,RH,{column}"
+    first = log("oak,50.5,1", "oak,50.5,2", header=header)
+    site.run({}, a=first)
+    kept = site.plan({}, a=first + log("ash,60.5,7", "ash,60.5,8")[1:]).answers[0].options
+    site.run(kept)
+    assert site.plan({}, a=log("ash,60.5,9", "ash,60.5,9", header=header, first=5)).refusals
+    assert [*map(site.run(kept).get, (column, second))] == [[1, 2], [7, 8, 9, 9]]
+    assert site.run(kept, a=log("oak,50.5,3", "oak,50.5,4", header=header, first=5))[column] == [
+        1,
+        2,
+        3,
+        4,
+    ]
+
+
+def test_a_file_of_a_folder_keeps_its_series_when_it_is_imported_alone(site):
+    site.run(APART, a=OLD, b=OTHER)
+    write(site.folder, a=GROWN)
+    site.folder /= "a.csv"
+    assert site.run(site.plan({}).answers[0].options) == {"a Temp": [1, 2, 3], "b Temp": [7, 8, 9]}
+
+
+def test_a_switch_is_recognized_although_the_file_changed_some_of_its_values(site):
+    site.run({}, a=log(*[0, 1] * 20))
+    plan = site.plan(APART, a=log(1, 0, *[0, 1] * 19), b=log(*[0] * 40))
+    assert plan.answers[0].options == {"rename": ("a *=*",)}
+
+
+def test_a_constant_alone_does_not_show_which_sensor_was_recorded(site):
+    site.run({}, a=log(0, 0))
+    plan = site.plan(APART, a=log(0, first=9), door=log(0, 0))
+    assert plan.answers[0].options == {"rename": ("door *=door *",)}
+
+
+@pytest.mark.parametrize("rows", [["Nut,4", "Nut,4"], ["Pin,4", "Pin,4", "Nut,8"]])
+def test_a_shared_part_is_named_beside_the_repeats_within_a_table(ledger, file, rows):
+    names = file("Part,Qty", *rows), file("Part,Qty", "Nut,8", name="b.csv")
+    with refused(Code.FILE_AMBIGUOUS, "counts 'Nut' too") as raised:
+        ledger.imports.plan(*names, id="Part")
+    assert "repeats line 2" in raised.value.detail

@@ -1,13 +1,12 @@
 """Asks an import's questions on a terminal, beside the first rows of each file."""
 
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 
 import click
 
 from twinledger.cli.exchange.next_commands import answer_words, import_command
-from twinledger.cli.exchange.stops import row_lines, sharing_a_command, stop_at_questions
+from twinledger.cli.exchange.stops import reader_of, row_lines, sharing_a_command, stop_at_questions
 from twinledger.cli.shell.output import spinner
 from twinledger.client import LedgerError
 from twinledger.exchange.questions import (
@@ -17,9 +16,8 @@ from twinledger.exchange.questions import (
     Inquiry,
     ambiguity,
 )
-from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.asking.inquiries import Reader, Trial, inquire, try_reading
-from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR
+from twinledger.exchange.tables.asking.source_checks import is_between_tables
 from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -39,7 +37,7 @@ def interview(
         index = waiting.pop(0)
         own = options
         for question in inquiries[index].questions:
-            if ONE_SENSOR in question.answers:  # reading this file alone would not find it
+            if is_between_tables(question):
                 own = _ask(question).added_to(own)
         settled[index] = own = _settle(files[index], own)
         alike = [each for each in waiting if inquiries[each].form == inquiries[index].form]
@@ -78,7 +76,7 @@ def keep_answers(parts: Sequence[tuple[Sequence[str], Options]], save: Path | No
 
 def _settle(file: str, options: Options) -> Options:
     """Asks until the file can be imported. It is read again after each answer, to check that."""
-    read = partial(read_source, file)
+    read = reader_of(file)
     trial, rows = _trial(read, options), None
     while trial.questions:
         question = next((each for each in trial.questions if each.answers), None)

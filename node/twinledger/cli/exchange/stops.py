@@ -26,9 +26,12 @@ from twinledger.exchange.questions import (
     Inquiry,
 )
 from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.asking.inquiries import offered, try_reading
-from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR
+from twinledger.exchange.tables.asking.inquiries import Reader, offered, try_reading
+from twinledger.exchange.tables.asking.sensor_names import SensorNames
+from twinledger.exchange.tables.asking.shared_parts import SharedParts
+from twinledger.exchange.tables.asking.source_checks import CheckedSource, is_between_tables
 from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options
+from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -58,7 +61,7 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         lines += ["", *_question_lines(inquiry), *map(printable, inquiry.hints)]
         if not inquiry.questions:
             lines.append(f"Nothing is open about {printable(first_few(names))}.")
-        elif table_count > 1 and all(ONE_SENSOR not in it.answers for it in inquiry.questions):
+        elif table_count > 1 and not any(map(is_between_tables, inquiry.questions)):
             lines.append(
                 f"This applies to {table_count:,} files. If their answers differ, such as their"
                 " twins, import each on its own."
@@ -95,6 +98,11 @@ def stop_at_plan(
     if wants_json():
         _print_json(error, commands)
     else:
+        if error.code is Code.IMPORT_REFUSED and any(
+            "--skip-refused" not in it.command for it in commands
+        ):
+            step = "Run the command that is right, or correct the file. Nothing was recorded."
+            error = LedgerError(error.code, error.detail, next_step=step)
         is_below_plan = plan.answers and sys.stdout.isatty() and sys.stderr.isatty()
         report(LedgerError(error.code, next_step=error.next_step) if is_below_plan else error)
         click.echo("\n".join(_command_lines(commands)), err=True)
@@ -106,6 +114,11 @@ def can_read_again(files: Sequence[str]) -> bool:
     return all(it != "-" and (os.path.isfile(it) or os.path.isdir(it)) for it in files)  # noqa: PTH112, PTH113
 
 
+def reader_of(file: str) -> Reader:
+    """Returns a function that reads a file as an import of only that file does."""
+    return CheckedSource(file, partial(read_source, file), SensorNames(), SharedParts()).trial
+
+
 def _fits(answer: FileAnswer, files: Sequence[str], options: Options) -> bool:
     """Returns whether all files of a command can be read with an answer."""
     if "gap" in answer.options and files[1:]:  # in another file, the same word may be a value
@@ -113,7 +126,7 @@ def _fits(answer: FileAnswer, files: Sequence[str], options: Options) -> bool:
     if can_read_again(files) and answer.options.keys() & TABLE_OPTIONS - {"gap", "label"}:
         try:
             for each in files:
-                try_reading(partial(read_source, each), answer.added_to(options))
+                try_reading(reader_of(each), answer.added_to(options))
         except LedgerError:
             return False
     return True

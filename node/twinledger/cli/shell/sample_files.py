@@ -283,7 +283,9 @@ class SampleSource:
 
     @property
     def _options(self) -> TableMapping:
-        return replace(self.mapping, text=("*",) * self.as_text, number=(), tags=None)
+        return replace(
+            self.mapping.without_sensor_renames(), text=("*",) * self.as_text, number=(), tags=None
+        )
 
     @contextmanager
     def _on_disk(self) -> Iterator[Path]:

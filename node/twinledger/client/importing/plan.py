@@ -31,7 +31,7 @@ TWO_READINGS: Final = Finding(
 TWO_VALUES: Final = Finding(
     "",
     "the property has different values in the import itself; --id must name a column that tells"
-    " the twins apart, and --sum adds up a quantity",
+    " the twins apart, and --sum adds up a quantity within one table",
     Weight.STOP,
     options="id sum",
 )

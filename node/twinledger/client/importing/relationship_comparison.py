@@ -124,8 +124,8 @@ class RelationshipComparison:
                     detail = f"{excerpt(name)} has two values in the import"
                     detail += f", the second in {entry.position}"
                     may_add = entry.is_from_table and len({it.position.file for it in entries}) == 1
-                    if may_add and type(value) in (int, float):
-                        detail += "; --sum COL adds up a quantity"
+                    if entry.is_from_table and type(value) in (int, float):
+                        detail += "; --sum COL adds up a quantity within one table"
                     error = LedgerError(Code.BAD_VALUE, detail)
                     if may_add and is_quantity(name):
                         comparison.remedies.offer(cause_of(error), "sum", [name])

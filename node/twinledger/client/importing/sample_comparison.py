@@ -168,7 +168,7 @@ class SampleComparison:
         options = self._comparison.renames(model, Slot.SERIES, self._headers[series.twin_id])
         advice = "--rename COL=NAME renames a column, and --ignore leaves it out"
         own = [options[header]] if header in options else []
-        if series.affixes.before and not series.affixes.is_of_rows:
+        if len(series.affixes.before) > series.affixes.groups:
             rule = shells.quoted(f"{series.affixes}=NAME*")
             advice, own = f"--rename {rule} changes the start of its name, {advice}", []
         advice = rename_advice(own) if own else advice

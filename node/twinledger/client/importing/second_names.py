@@ -1,4 +1,4 @@
-"""Finds the new series whose samples the ledger has under a former name.
+"""Finds the series of an import that the ledger has under another name.
 
 A folder with only north.csv gives Temp. With a second file it needs --combine apart, and would
 record the same samples again as north Temp. Equal samples do not prove that the sensor is the same,
@@ -6,16 +6,19 @@ so the user decides.
 """
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from enum import Enum, auto
+from enum import IntEnum, auto
+from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.recorded_hours import RecordedHours, start_of, windows
+from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, in_order_of_time
 from twinledger.client.reading.series.corrected_hours import sample_identity
 from twinledger.exchange.records import Affixes, advising
@@ -26,17 +29,20 @@ from twinledger.ledger.escapes import path_name
 
 _Key: TypeAlias = tuple[str, str]
 """A twin's id and a series' path."""
+_Refusals: TypeAlias = dict[int, tuple[str, str]]
 _RENAMED: Final = advising("the ledger has samples of this sensor under other names", "rename")
 _UNCLEAR: Final = advising(
-    "the ledger has samples of several sensors under names that only one can keep", "rename"
+    "the ledger has equal samples under other names, perhaps of another sensor", "rename"
 )
+_HELD_SAMPLES_MAX: Final = 300_000
 
 
-class _Likeness(Enum):
+class _Likeness(IntEnum):
     UNKNOWN = auto()
     DIFFERENT = auto()
     CONSTANT = auto()
     """Both have one value throughout, as the alarms of any two sensors may."""
+    CLOSE = auto()
     SAME = auto()
 
 
@@ -45,94 +51,172 @@ class _Match(NamedTuple):
 
     former: Affixes
     series: dict[_Key, StagedSeries]
-    agreeing: set[_Key]
+    agreeing: dict[_Key, _Likeness]
+    span: tuple[int, int]
+
+    def beats(self, other: "_Match") -> bool:
+        """Returns whether this sensor explains all that another does, and more."""
+        own, others = self.agreeing, other.agreeing
+        return own != others and all(own.get(key, 0) >= it for key, it in others.items())
 
 
-async def find_second_names(
-    comparison: Comparison, recorded: RecordedHours
-) -> dict[int, tuple[str, str]]:
+class _Recorded(NamedTuple):
+    """An hour of the ledger, and the samples that corrections have taken from it."""
+
+    samples: set[tuple[int, Hashable]]
+    times_us: set[int]
+    former: frozenset[bytes]
+
+
+async def find_second_names(comparison: Comparison, recorded: RecordedHours) -> _Refusals:
     """Returns by their numbers the cause and detail of their refusal, and offers the remedies."""
-    sensors = defaultdict[Affixes, list[StagedSeries]](list)
-    for series in comparison.staging.series.values():
-        if series.former_affixes:
-            sensors[series.affixes].append(series)
-    if not sensors:
-        return {}
-    search = _Search(comparison, recorded)
-    matches = {key: it for key, own in sensors.items() if (it := await search.best_match(own))}
-    claims = defaultdict[_Key, list[_Match]](list)
-    for match in sorted(matches.values(), key=lambda it: -len(it.agreeing)):
-        for key in match.series:
-            claims[key].append(match)
-    refusals: dict[int, tuple[str, str]] = {}
-    for affixes, match in matches.items():
-        rivals = [it for key in match.series for it in claims[key][:2] if it is not match]
-        if any(it.agreeing > match.agreeing for it in rivals):
-            for cause in (_RENAMED, _UNCLEAR):  # it would be next, if its rival took new names
-                comparison.remedies.offer(cause, "new_rename", [f"{affixes}={affixes}"])
-            continue
-        cause = _RENAMED if all(it.agreeing < match.agreeing for it in rivals) else _UNCLEAR
-        comparison.remedies.offer(cause, "new_rename", [f"{affixes}={affixes}"])
-        rule, key = f"{affixes}={match.former}", min(match.agreeing)
-        if cause == _RENAMED:
-            comparison.remedies.offer(cause, "former_rename", [rule])
-        detail = (
-            f"{match.series[key]} repeats {quoted(path_name(key[1]))}; if that is one sensor, add"
-            f" --rename {shells.quoted(rule)}"
-        )
-        refusals |= {each.number: (cause, detail) for each in sensors[affixes]}
+    search, refusals = _Search(comparison, recorded), _Refusals()
+    sensors = defaultdict[str, list[StagedSeries]](list)
+    for series in comparison.staging.series.values() if search.known else ():
+        for name, form in search.fuller_names(series):
+            rule = f"{form}={form}"
+            comparison.remedies.offer(_RENAMED, "former_rename", [rule])
+            comparison.remedies.offer(_RENAMED, "new_rename", [f"{form}={series.affixes}"])
+            refusals[series.number] = _RENAMED, _detail(series, name, rule)
+        if series.former_affixes and series.number not in refusals:
+            sensors[str(series.affixes)].append(series)
+    matches = [it for own in sensors.values() if (it := await search.best_match(own))]
+    for group in _by_period(matches):
+        refusals |= _refusals(group, comparison)
     return refusals
 
 
+def _by_period(matches: list[_Match]) -> list[list[_Match]]:
+    """Groups the sensors whose times overlap. Others, such as yearly files, may be one."""
+    groups, end_us = list[list[_Match]](), -1
+    for match in sorted(matches, key=lambda it: it.span):
+        if match.span[0] >= end_us:
+            groups.append([])
+        groups[-1].append(match)
+        end_us = max(end_us, match.span[1])
+    return groups
+
+
+def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
+    """Offers a former name only to a sensor that fits it better than all others."""
+    claims, refusals = defaultdict[_Key, list[_Match]](list), _Refusals()
+    for match in sorted(matches, key=lambda it: -sum(it.agreeing.values())):
+        for key in match.series:
+            claims[key].append(match)
+    for match in matches:
+        rivals = [it for key in match.series for it in claims[key][:2] if it is not match]
+        key = max(match.agreeing, key=match.agreeing.__getitem__)
+        affixes = match.series[key].affixes
+        rule, again = f"{affixes}={match.former}", f"{affixes}={affixes}"
+        if any(it.beats(match) for it in rivals):
+            for cause in (_RENAMED, _UNCLEAR):  # it would be next, if its rival took new names
+                comparison.remedies.offer(cause, "new_rename", [again])
+            continue
+        is_clear = match.agreeing[key] > _Likeness.CONSTANT and all(map(match.beats, rivals))
+        cause = _RENAMED if is_clear else _UNCLEAR
+        comparison.remedies.offer(cause, "former_rename", [rule] * is_clear)
+        comparison.remedies.offer(cause, "new_rename", [again])
+        detail = _detail(match.series[key], path_name(key[1]), rule)
+        refusals |= {each.number: (cause, detail) for each in match.series.values()}
+    return refusals
+
+
+def _detail(series: StagedSeries, name: str, rule: str) -> str:
+    return (
+        f"{quoted(series.name)} may be the series {quoted(name)}; if so, add"
+        f" --rename {shells.quoted(rule)}"
+    )
+
+
 class _Search:
-    """Compares new series with those of the ledger that the import does not continue."""
+    """Compares the series of an import with those of other names in the ledger.
+
+    Attributes:
+        known: The series that the import's twins have in the ledger.
+    """
 
     def __init__(self, comparison: Comparison, recorded: RecordedHours) -> None:
         self._staging, self._recorded = comparison.staging, recorded
         self._naming = Naming(comparison.limits.max_path_depth)  # its names stay out of the plan
         twins = ((key, whole(each)) for key, each in comparison.existing.items())
-        self._known = {(key, it.name) for key, twin in twins if twin for it in twin.series}
-        self._left = self._known - self._staging.series.keys()
+        self.known = {(key, it.name) for key, twin in twins if twin for it in twin.series}
+        self._span = cache(self._staging.spool.span)
+        self._held: dict[tuple[str, str, int], _Recorded] = {}
+        self._held_count = 0
+
+    def fuller_names(self, series: StagedSeries) -> Iterator[tuple[str, Affixes]]:
+        """Yields the ledger's series that are named after the sensor or the table of this one."""
+        for name, form in series.fuller_names.items():
+            key = self._key(series, name)
+            if key in self.known and key not in self._staging.series:
+                yield name, form
 
     async def best_match(self, own: list[StagedSeries]) -> _Match | None:
         """Returns the former affixes under which most series of a sensor agree, if any do."""
-        forms = own[0].former_affixes if self._left else ()
-        matches = [it for each in forms if (it := await self._match(own, each))]
-        return max(matches, key=lambda it: len(it.agreeing), default=None)
+        matches = [it for each in own[0].former_affixes if (it := await self._match(own, each))]
+        return max(matches, key=lambda it: sum(it.agreeing.values()), default=None)
+
+    def _key(self, series: StagedSeries, name: str) -> _Key:
+        with suppress(LedgerError):  # no series has an invalid name
+            name = self._naming.path(name)
+        return series.twin_id, name
 
     async def _match(self, own: list[StagedSeries], former: Affixes) -> _Match | None:
         await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
-        by_key, keys = dict[_Key, StagedSeries](), defaultdict[_Likeness, set[_Key]](set)
-        for series in own:
-            with suppress(LedgerError):  # no series has an invalid name
-                by_key[series.twin_id, self._naming.path(former.around(series.bare_name))] = series
-        for key, series in by_key.items():
-            if key in self._left and (series.twin_id, series.path) not in self._known:
-                keys[await self._likeness(replace(series, path=key[1]))].add(key)
-        if keys[_Likeness.SAME] or (keys[_Likeness.CONSTANT] and not keys[_Likeness.DIFFERENT]):
-            return _Match(former, by_key, keys[_Likeness.SAME] | keys[_Likeness.CONSTANT])
-        return None
+        by_key = {self._key(it, it.affixes.exchanged(it.name, former)): it for it in own}
+        results = {
+            key: await self._likeness(replace(it, path=key[1]))
+            for key, it in by_key.items()
+            if self._may_be(it, key)
+        }
+        agreeing = {key: it for key, it in results.items() if it >= _Likeness.CONSTANT}
+        least = _Likeness.CLOSE if _Likeness.DIFFERENT in results.values() else _Likeness.CONSTANT
+        if max(agreeing.values(), default=0) < least:
+            return None
+        times_us = [it for each in own for it in self._span(each.number)]
+        return _Match(former, by_key, agreeing, (min(times_us), max(times_us)))
+
+    def _may_be(self, series: StagedSeries, key: _Key) -> bool:
+        """Returns whether a series is new, and no other continues a known one in its period."""
+        if key not in self.known or (series.twin_id, series.path) in self.known:
+            return False
+        if (other := self._staging.series.get(key)) is None:
+            return True
+        earlier, later = sorted(self._span(it.number) for it in (series, other))
+        return earlier[1] <= later[0] and earlier[0] < later[0]
 
     async def _likeness(self, series: StagedSeries) -> _Likeness:
         """Compares the first window with common times. The file may have changed a few values."""
         for window in windows(self._staging.spool.staged(series.number, str(series))):
-            hours = [*map(in_order_of_time, window)]
-            totals = await self._recorded.totals(series, hours)
-            recorded = await self._recorded.samples(series, hours, totals)
-            former = (await self._recorded.former(series, totals)).every
-            shared, differences = set[object](), 0
-            for hour in hours:
-                samples = {(at, identity(it)) for at, it in recorded.get(start_of(hour)) or ()}
-                times_us = {at for at, _ in samples}
+            shared, differences = Counter[Hashable](), 0
+            for hour, (samples, times_us, former) in await self._beside(series, window):
                 for at, value in zip(hour.times_us, hour.values, strict=True):
-                    if (at, identity(value)) in samples or (
-                        former and sample_identity(at, value) in former
-                    ):
-                        shared.add(identity(value))
+                    was_corrected = former and sample_identity(at, value) in former
+                    if was_corrected or (at, identity(value)) in samples:
+                        shared[identity(value)] += 1
                     else:
                         differences += at in times_us
-            if len(shared) > differences:
+            if differences:  # the commonest value may be a 0 that all sensors have
+                is_close = shared.total() - max(shared.values(), default=0) > differences
+                return _Likeness.CLOSE if is_close else _Likeness.DIFFERENT
+            if shared:
                 return _Likeness.SAME if len(shared) > 1 else _Likeness.CONSTANT
-            if differences:
-                return _Likeness.DIFFERENT
         return _Likeness.UNKNOWN
+
+    async def _beside(
+        self, series: StagedSeries, window: list[Hour]
+    ) -> list[tuple[Hour, _Recorded]]:
+        """Returns each hour with the ledger's, which is kept for the next sensor."""
+        if self._held_count > _HELD_SAMPLES_MAX:
+            self._held, self._held_count = {}, 0
+        hours = {(series.twin_id, series.path, start_of(it)): it for it in window}
+        missing = {key: in_order_of_time(it) for key, it in hours.items() if key not in self._held}
+        totals = await self._recorded.totals(series, [*missing.values()])
+        recorded = await self._recorded.samples(series, [*missing.values()], totals)
+        former = await self._recorded.former(series, totals)
+        for key in missing:
+            if (of_hour := recorded.get(key[2], ())) is not None:  # else its blocks are pruned
+                samples = {(at, identity(it)) for at, it in of_hour}
+                self._held[key] = _Recorded(samples, {at for at, _ in samples}, former.every)
+                self._held_count += len(samples) + 1
+        return [(it, self._held[key]) for key, it in hours.items() if key in self._held]

@@ -51,6 +51,14 @@ class Spool:
         with _room_needed():
             self._database.executemany("INSERT INTO staged VALUES (?, ?, ?)", rows)
 
+    def span(self, series: int) -> tuple[int, int]:
+        """Returns the first and the last time of a staged series."""
+        rows = self._database.execute("SELECT content FROM staged WHERE series = ?", (series,))
+        ends = [
+            end(times_us) for (it,) in rows for times_us in _loaded(it)[:1] for end in (min, max)
+        ]
+        return min(ends), max(ends)
+
     def staged(self, series: int, name: str, *, as_written: bool = False) -> Iterator[Hour]:
         """Yields the hours of a series in the order of time, each in the order of the files.
 

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from operator import le
 from typing import Any, Final
 
@@ -52,6 +52,7 @@ _NOTES_MAX: Final = 40
 _FIRST_RUNS_MAX: Final = 8
 _FIRST_VALUES: Final = 3
 _UNITS_MAX: Final = 100
+_FULLER_NAMES_MAX: Final = 32
 _LOSSES_MAX: Final = 100
 _FUTURE: Final = Finding(
     Code.BAD_SAMPLE_TIME, "the time is in the future; is the zone right?", Weight.STOP
@@ -72,7 +73,8 @@ class StagedSeries:
     column: str = ""
     affixes: Affixes = NO_AFFIXES
     former_affixes: tuple[Affixes, ...] = ()
-    bare_name: str = ""
+    name: str = ""
+    fuller_names: dict[str, Affixes] = field(default_factory=dict)
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -259,9 +261,8 @@ class Staging:
         if key not in self.series:
             position = Position(run.file, run.lines[0])
             series = self.series[key] = StagedSeries(len(self.series), *key, position)
-            if run.former_affixes:
-                series.affixes, series.former_affixes = run.affixes, run.former_affixes
-                series.bare_name = run.affixes.inside(run.series)
+            series.name, series.affixes = run.series, run.affixes
+            series.former_affixes = run.former_affixes
         file = self._file_numbers.setdefault((run.file, run.unit), len(self.files))
         if file == len(self.files):
             self.files.append(run.file)
@@ -271,6 +272,8 @@ class Staging:
             series.units += (run.unit,)
             if len(series.units) > _UNITS_MAX:
                 raise LedgerError(Code.FILE_TOO_LARGE, f"{series} has over {_UNITS_MAX} units")
+        if len(series.fuller_names) < _FULLER_NAMES_MAX:
+            series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
         if not run.is_from_ledger:
             series.lacks_unit |= not run.unit

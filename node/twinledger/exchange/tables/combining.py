@@ -80,14 +80,7 @@ class Combination:
             yield Gaps(0)  # the caller may have been cancelled
         package = PurePath(self._name).name  # packing a folder puts its name before each file's
         table = re.sub(f"^(({re.escape(package)}|{re.escape(_stem(package))})/)+", "", table)
-        # Alone, a year may be the number of a room.
-        keeps_year = not (has_serial or re.search(_MONTH, table.lower()))
-        name = re.sub(
-            _DATE.replace("YEAR", _ANY_YEAR),
-            lambda it: it[0] if keeps_year and re.fullmatch(_ANY_YEAR, it[0]) else "",
-            _stem(table),
-        ).strip(" -_./")
-        return name if name or has_serial else _stem(table)
+        return table_label(table, has_serial=has_serial)
 
     def _check_one_sensor(
         self, series: str, by_table: Mapping[str, tuple[int, int]], *, is_apart: bool
@@ -136,6 +129,18 @@ def check_only_one(name: str, kind: str, tables: Iterable[str], reason: str = ""
         problem = f"it has the {kind}s {listed(map(argument, names))}{reason}"
         answers = only_answers(kind, ([it] for it in names))
         raise ambiguity([FileQuestion.of((name, 0), problem, f"add --{kind} NAME", answers)])
+
+
+def table_label(table: str, *, has_serial: bool) -> str:
+    """Returns a file's name without its dates and its extension."""
+    # Alone, a year may be the number of a room.
+    keeps_year = not (has_serial or re.search(_MONTH, table.lower()))
+    name = re.sub(
+        _DATE.replace("YEAR", _ANY_YEAR),
+        lambda it: it[0] if keeps_year and re.fullmatch(_ANY_YEAR, it[0]) else "",
+        _stem(table),
+    ).strip(" -_./")
+    return name if name or has_serial else _stem(table)
 
 
 def _stem(member: str) -> str:

@@ -11,10 +11,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TypeAlias
 
 from twinledger.exchange.option_kinds import BY_KIND_OF_TABLE, REPEATABLE
+from twinledger.exchange.records import Affixes
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming, replace_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import excerpt
 
 if TYPE_CHECKING:
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 else:
     unit_names = deferred("twinledger.inputs.unit_names")
 
+_SENSOR_RENAME: Final = lazy_pattern(r"(?s)(?>((?:.*?[ /])??\*(?: \[.*?\])?)=)(.*)\*(.*)")
+"""A column such as u* is no pattern: its star does not stand alone."""
 ALL_SHEETS: Final = "*"
 MAPPING_BYTES_MAX: Final = 2**20
 
@@ -159,8 +163,23 @@ class TableMapping:
         return "".join(lines).replace("\x7f", "\\u007f").encode(errors="replace")
 
     def merged(self, other: "TableMapping") -> "TableMapping":
-        """Returns this mapping with the options that `other` gives in place of its own."""
+        """Returns this mapping with the options that `other` gives in place of its own.
+
+        Renames of sensors alone are added, or the columns would lose their saved names.
+        """
+        if not other.without_sensor_renames().rename:
+            other = replace(other, rename=(*dict.fromkeys(self.rename + other.rename),))
         return replace(self, **other.given())
+
+    def sensor_renames(self) -> dict[str, Affixes]:
+        """Returns the renames such as "north *=*", by their left sides."""
+        matches = () if self.id else map(_SENSOR_RENAME.fullmatch, self.rename)
+        return {it[1]: Affixes((it[2],), it[3]) for it in matches if it}
+
+    def without_sensor_renames(self) -> "TableMapping":
+        """Returns the options for the reader of one table."""
+        others = (it for it in self.rename if self.id or not _SENSOR_RENAME.fullmatch(it))
+        return replace(self, rename=(*others,))
 
     def units(self, option: str = "unit") -> dict[str, str]:
         """Returns the units of `unit` or `convert` by column or series, or raises BAD_REQUEST."""

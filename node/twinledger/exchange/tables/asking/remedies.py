@@ -20,7 +20,7 @@ _VALUES_MAX: Final = 200
 _STRAY_SHARE: Final = 0.1
 """Fewer words than this among numbers are no reason to make texts of them all."""
 _EITHER_OR: Final = ("former_rename", "new_rename"), ("rename", "label"), ("unit", "model_unit")
-"""The last word of each is its option."""
+_OPTIONS: Final = {"former_rename": "rename", "new_rename": "rename", "model_unit": "unit"}
 _LABELS: Final = {
     "gap": "a value is missing where it says {}",
     "text": "keep {} as texts, which have no totals",
@@ -30,8 +30,8 @@ _LABELS: Final = {
     "model_unit": "the values are in the model's unit already",
     "sum": "{} adds up",
     "rename": "use the model's names",
-    "former_rename": "these are the ledger's sensors, so continue their series",
-    "new_rename": "record all samples in new series, beside those in the ledger",
+    "former_rename": "the sensors are the same, so continue their series",
+    "new_rename": "record all samples under the names that the plan shows",
     "label": "{} is a free label, and not the model",
 }
 
@@ -97,7 +97,7 @@ class Remedies:
         answers = [
             FileAnswer(
                 _LABELS[key].format(listed(map(quoted, values))),
-                {key.rpartition("_")[2]: (*values,)},
+                {_OPTIONS.get(key, key): (*values,)},
             )
             for key, values in chosen.items()
         ]

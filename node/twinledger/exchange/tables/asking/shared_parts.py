@@ -5,9 +5,9 @@ added up only within a table.
 """
 
 from collections.abc import Hashable, Iterator
-from typing import NamedTuple
+from typing import Final
 
-from twinledger.exchange.questions import FileAnswer, FileQuestion, ambiguity
+from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
 from twinledger.exchange.records import Position, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.mapping import TableMapping
@@ -15,10 +15,8 @@ from twinledger.exchange.tables.quantities import counted_parts
 from twinledger.exchange.tables.table import quoted
 from twinledger.ledger.errors import Code, LedgerError
 
-
-class _Count(NamedTuple):
-    table: str
-    source: Hashable
+_JOIN: Final = "put the rows into one table"
+ONCE: Final = FileAnswer("a repeated row counts once, in any table", {"sum": ["none"]})
 
 
 class SharedParts:
@@ -29,36 +27,50 @@ class SharedParts:
     """
 
     def __init__(self) -> None:
-        self._first: dict[Hashable, _Count] = {}
-        self._second: dict[Hashable, _Count] = {}
+        self._tables: dict[Hashable, dict[Hashable, str]] = {}
+        """The first two sources of each part, and of each part with its quantity."""
         self.are_shared = False
 
     def checked(self, source: Hashable, read: Reader, mapping: TableMapping) -> Iterator[Record]:
         """Yields the records of one source. Raises FILE_AMBIGUOUS, or with --sum BAD_REQUEST."""
-        own: dict[Hashable, _Count] = {}
-        for record in read(mapping):
-            if isinstance(record, (TwinEntry, RelationshipEntry)) and record.is_from_table:
-                for part, value in counted_parts(record, mapping):
-                    # Different quantities are a conflict in the plan, so they cannot vanish.
-                    key = part if mapping.sum else (part, value)
-                    this = _Count(record.position.file, source)
-                    if (value or mapping.sum) and (other := self._other(key, this, own)):
-                        self.are_shared = True
-                        raise _error(" ".join(part[0]), this, other, adds=bool(mapping.sum))
-            yield record
+        own, shared = dict[Hashable, str](), list[FileQuestion]()
+        try:
+            for record in read(mapping):
+                if isinstance(record, (TwinEntry, RelationshipEntry)) and record.is_from_table:
+                    shared = [*shared, *self._questions(source, record, mapping, own)][:1]
+                yield record
+        except FileAmbiguous as error:
+            if not shared or mapping.sum:
+                raise
+            both = ambiguity([*error.questions, *shared])
+            both.first_rows = error.first_rows
+            raise both from None
+        if shared and mapping.sum:
+            raise LedgerError(Code.BAD_REQUEST, f"{shared[0].file}: {shared[0].problem}; {_JOIN}")
+        if shared:
+            raise ambiguity(shared)
 
-    def _other(self, key: Hashable, this: _Count, own: dict[Hashable, _Count]) -> _Count | None:
-        if (first := self._first.setdefault(key, this)).source != this.source:
-            self._second[key] = this
-            return first
-        return own[key] if own.setdefault(key, this) != this else self._second.get(key)
-
-
-def _error(part: str, this: _Count, other: _Count, *, adds: bool) -> LedgerError:
-    problem = f"{other.table} counts {quoted(part)} too, and quantities add up only within a table"
-    advice = "put the rows into one table"
-    if adds:
-        return LedgerError(Code.BAD_REQUEST, f"{this.table}: {problem}; {advice}")
-    once = [FileAnswer("a repeated row counts once", {"sum": ["none"]})]
-    advice += ", or count them once with --sum none"
-    return ambiguity([FileQuestion.of(Position(this.table), problem, advice, once)])
+    def _questions(
+        self,
+        source: Hashable,
+        record: TwinEntry | RelationshipEntry,
+        mapping: TableMapping,
+        own: dict[Hashable, str],
+    ) -> Iterator[FileQuestion]:
+        table = record.position.file
+        for part, value in counted_parts(record, mapping):
+            for key in (part, (part, value)):
+                if len(tables := self._tables.setdefault(key, {})) <= 1:
+                    tables.setdefault(source, table)
+            # The plan stops at different quantities, so they cannot vanish.
+            key = part if mapping.sum else (part, value)
+            others = [it for each, it in self._tables[key].items() if each != source]
+            others += {own.setdefault(key, table)} - {table}
+            if others and (value or mapping.sum):
+                self.are_shared = True
+                problem = (
+                    f"{others[0]} counts {quoted(' '.join(part[0]))} too, and quantities add up"
+                    " only within a table"
+                )
+                advice = f"{_JOIN}, or count them once with --sum none"
+                yield FileQuestion.of(Position(table), problem, advice, [ONCE])

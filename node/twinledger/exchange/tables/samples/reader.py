@@ -238,11 +238,11 @@ class SampleReader:
         if sensor and not any(sensor):
             return ""
         unit = labels.get(units.get(column, -1))
-        *outer, name = [*filter(None, (*(each or "-" for each in sensor), name))] or [""]
-        affixes = Affixes(
-            tuple(f"{each}/" for each in outer), f" [{unit}]" if unit else "", is_of_rows=True
-        )
-        name = affixes.around(name or self._table.header[column])
+        header = self._table.header[column]
+        before = tuple(f"{each or '-'}/" for each in sensor)
+        implied = header if before and not name else ""
+        affixes = Affixes(before, f" [{unit}]" if unit else "", len(before), implied)
+        name = affixes.around(name or header)
         if self._tags is None and name not in self.layout.new_names:
             self._affixes[name] = affixes
         return name

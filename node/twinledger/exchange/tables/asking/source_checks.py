@@ -1,0 +1,39 @@
+"""Reads sources as an import does: with the checks between tables, and with the final names."""
+
+import os
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from twinledger.exchange.questions import FileQuestion
+from twinledger.exchange.records import Record
+from twinledger.exchange.tables.affixes import SensorRenames
+from twinledger.exchange.tables.asking.inquiries import Reader
+from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR, SensorNames
+from twinledger.exchange.tables.asking.shared_parts import ONCE, SharedParts
+from twinledger.exchange.tables.mapping import TableMapping
+
+
+class CheckedSource:
+    """A source that is compared with the others that have the same `sensors` and `parts`."""
+
+    def __init__(
+        self, source: object, read: Reader, sensors: SensorNames, parts: SharedParts
+    ) -> None:
+        self._path = str(Path(source)) if isinstance(source, str | os.PathLike) else ""
+        key = os.path.realpath(self._path) if self._path else read
+        self._read = partial(sensors.checked, partial(parts.checked, key, read))
+
+    def records(self, mapping: TableMapping, renames: SensorRenames) -> Iterator[Record]:
+        """Yields its records. The caller ends `renames` after the last source."""
+        return renames.applied(self._path, self._read, mapping)
+
+    def trial(self, mapping: TableMapping) -> Iterator[Record]:
+        """Yields its records under options that are only tried."""
+        yield from self.records(mapping, renames := SensorRenames())
+        yield from renames.end()
+
+
+def is_between_tables(question: FileQuestion) -> bool:
+    """Returns whether a question may vanish if its file is read alone."""
+    return ONE_SENSOR in question.answers or ONCE in question.answers
