@@ -56,12 +56,16 @@ _BRACKETED: Final = lazy_pattern(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 _MAY_BE_LABEL: Final = lazy_pattern(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
 _FOREIGN: Final = lazy_pattern(
-    r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
-    r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
-    r"|[万千](kwh?|m3|t)|[km](watts?|whs)"
-    r"|mils?|ips|kph|kts?|yd|kgf|m(bar|pa|wh?|hz|v|va|varh?)|k[gmv]|[kmg]b(ps)?|hrs|mins|msec)\)"
+    r"(?i)\((?:(?P<pascal>(psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|mbar|mpa"
+    r"|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg))|(?P<litrePerSecond>[sa]cf[mh]|mgd|gp[hd]|lp[hms]|cfs)"
+    r"|(?P<litre>[samc]cf|[ns万千]m3|bbl)|(?P<watt>[km]*btuh|[万千]kw|[km]watts?|mw)"
+    r"|(?P<joule>[km]*btu|[kmg]cal|therms?|[万千]kwh|[km]whs|mwh)|(?P<gram>[万千]t|kg)"
+    r"|(?P<metrePerSecond>fp[ms]|ips|kph|kts?)|(?P<metre>mils?|yd|km)|(?P<newton>kgf)"
+    r"|(?P<hertz>mhz)|(?P<volt>[mk]v)|(?P<second>hrs|mins|msec)|mva|mvarh?|[kmg]b(ps)?)\)"
 )
-"""Units of trades, and symbols whose case leaves their size open."""
+"""Units of trades, and symbols whose case leaves their size open, by a unit of their quantity."""
+_PRICE: Final = lazy_pattern(r"(?i)cost|price|preis|kosten")
+_DURATION: Final = lazy_pattern(r"(?i)(time|duration|zeit|dauer)$")
 _CANDIDATES_MAX: Final = 100
 _ENDING_MAX: Final = 40
 _MEDIUM_VOLTAGE: Final = "MV"
@@ -70,6 +74,13 @@ _MEDIUM_VOLTAGE: Final = "MV"
 def states_known_unit(text: str) -> bool:
     """Returns whether a result of `unit_in` has a unit that is known, if only by its name."""
     return any(read_unit(it) or _FOREIGN.fullmatch(f"({bare_symbol(it)})") for it in text.split(OR))
+
+
+@lru_cache(maxsize=1024)
+def unit_like(text: str) -> str:
+    """Returns the name of a unit, or for one such as psig, of another of its quantity; else ""."""
+    match = _FOREIGN.fullmatch(f"({bare_symbol(text)})")
+    return read_unit(text) or (match.lastgroup if match else "") or ""
 
 
 @lru_cache(maxsize=1024)
@@ -103,6 +114,8 @@ def _words(header: str) -> Iterator[str]:
             header[match.end() :],
         )
         word = word.upper() if word in ("c", "f", "k", "w", "v", "a") else word
+        if (unit := _after_slash(word)) and _QUALIFIERS.fullmatch(after):
+            yield f"{Mark.LABEL}{{{unit}}}"
         if not read_unit(word) or _PLAIN_WORDS.fullmatch(word):
             continue
         if _BEFORE_AMOUNT.search(before) or _BEFORE_CONDITION.search(before):
@@ -115,6 +128,19 @@ def _words(header: str) -> Iterator[str]:
             yield f"{Mark.NONE if is_sure else Mark.LABEL}{{{word}}}"
         elif is_last and before and not _BEFORE_LABEL.search(before[:-1]):
             yield f"{Mark.LABEL}{{{word}}}"
+
+
+def _after_slash(word: str) -> str:
+    """Returns the unit in "Flow/m3/h", but none for a rate such as "kWh/m2" or "Pulses/min"."""
+    name, _, unit = word.partition("/")
+    if not unit or read_unit(word) or unit_like(name) or _PRICE.search(name):
+        return ""
+    if not unit_like(unit):
+        return _after_slash(unit)
+    if unit == "min" and _DURATION.search(name):
+        return unit
+    is_label = unit.isupper() and not unit[1:] and _BEFORE_LABEL.search(name)
+    return "" if is_label or _PLAIN_WORDS.fullmatch(unit) else unit
 
 
 def is_mere_word(unit: str) -> bool:
@@ -136,6 +162,8 @@ def beyond_name(name: str, unit: str) -> str:
     """Returns no unit if it is a mere word of the value's own name, as in `engine_hours`."""
     if re.fullmatch("[kMGmh][A-Z][A-Za-z]{0,3}", name) and not name.isupper():
         return unit  # a name such as kWh is nothing but the unit
+    if name.endswith(f"/{bare_symbol(unit)}"):
+        return unit
     return "" if is_mere_word(unit) and _readings(unit) <= _readings(unit_in(name)) else unit
 
 

@@ -86,7 +86,9 @@ _RATE: Final = lazy_pattern(r"(.+?)(?:/([hs])(?:r|our|ec)|(s|h|min)-1)")
 _PLAIN: Final = str.maketrans("²³₂º˚\u03bc\u2126", "232°°µΩ", " ^·")
 _ESCAPE: Final = lazy_pattern(
     r"(?i:%(?:2[0-9a-f]|3[a-f]|5[b-e]|b[02357a]|c[2e]%[89ab][0-9a-f]|e2(?:%[89ab][0-9a-f]){2})"
-    r"|&#?\w{1,8};|\\u[0-2][0-9a-f]{3}|</?su[bp]>)|[ÂÎ][\xa0-\xbf]|â[\x80-\xbf]{2}",
+    r"|&(?:deg|micro|sup[23]);?|&#?\w{1,8};|</?su[bp]>)"
+    r"|\\u(?i:[0-2][0-9a-f]{3})|\\x(?i:b[02357a]|c2)"
+    r"|_x(?i:[0-2][0-9a-f]{3})_|[ÂÎ][\xa0-\xbf]|â[\x80-\xbf]{2}",
     re.ASCII,
 )
 """Only signs are escaped, so %DB stays. The last two are UTF-8 that was read as Latin-1."""
@@ -176,7 +178,7 @@ def bare_symbol(text: str) -> str:
 
 
 def unescaped(text: str) -> str:
-    """Returns a text without the escapes of URLs, HTML and JSON, which portals leave in units."""
+    """Returns a text without the escapes of URLs, HTML, JSON and Excel, which exports leave in."""
     for _ in range(_LAYERS_MAX):
         text, count = _ESCAPE.subn(_characters, text)
         if not count:
@@ -190,8 +192,8 @@ def _characters(escape: re.Match[str]) -> str:
             return bytes.fromhex(text.replace("%", "")).decode("latin-1")
         case "&":
             return html.unescape(text).replace("\xa0", " ")
-        case "\\":
-            return text.encode().decode("unicode_escape")
+        case "\\" | "_":
+            return chr(int(text[2:6], 16))
         case "<":
             return ""
     with suppress(UnicodeError):

@@ -8,7 +8,14 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
-from twinledger.inputs.headers import OR, is_mere_word, is_of_title, may_be_label, unit_under
+from twinledger.inputs.headers import (
+    OR,
+    is_mere_word,
+    is_of_title,
+    may_be_label,
+    unit_like,
+    unit_under,
+)
 from twinledger.inputs.temperatures import KELVIN_MIN, Mark, split_mark
 from twinledger.inputs.unit_names import SIZES, ZEROS, bare_symbol, read_unit
 from twinledger.ledger.canonical import CanonicalValue
@@ -30,7 +37,7 @@ _LOOSE: Final = {
 }
 """Symbols of other units that people also write for a model's own."""
 _LABEL_OR_UNIT: Final = "{0} in its heading may be a label or a unit; state the unit with --unit"
-_IN_TITLE: Final = "the heading names {0}, but does not say for which columns"
+_IN_TITLE: Final = "the file names {0}, but does not say for which columns"
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
@@ -115,14 +122,28 @@ def _other_reading(unit: str, model_unit: str) -> str:
 def _is_label(unit: str, model_unit: str) -> bool:
     if not may_be_label(unit) or _stated_conversion(unit, model_unit):
         return False
-    return not any(
-        map({read_unit(unit), model_unit}.issubset, units_by_type(extended=True).values())
-    )
+    return not is_same_quantity(unit, model_unit)
+
+
+@lru_cache(maxsize=1024)
+def is_same_quantity(unit: str, other: str) -> bool:
+    """Returns whether two units measure the same, even if neither converts to the other."""
+    names = unit_like(unit), unit_like(other)
+    quantities = units_by_type(extended=True).values()
+    return all(names) and bool(conversion(*names) or any(map({*names}.issubset, quantities)))
+
+
+def _candidates(unit: str, model_unit: str) -> list[str]:
+    return [it for it in unit.split(OR) if not _is_label(it, model_unit)]
+
+
+def _title_reason(unit: str, model_unit: str) -> str:
+    return _IN_TITLE.format(" and ".join(map(bare_symbol, _candidates(unit, model_unit))))
 
 
 def _without_labels(unit: str, model_unit: str) -> str:
     """Of several mere words, the model's own unit wins, but not among those of titles."""
-    units = [it for it in unit.split(OR) if not _is_label(it, model_unit)]
+    units = _candidates(unit, model_unit)
     if units and all(map(is_of_title, units)):
         return min(units, key=lambda it: _stated_conversion(it, model_unit) is SAME)
     own = (it for it in units if is_mere_word(it) and read_unit(it) == model_unit)
@@ -137,10 +158,10 @@ def is_unstated(unit: str, model_unit: str) -> bool:
 
 @lru_cache(maxsize=1024)
 def uncertain_unit(unit: str, model_unit: str) -> str:
-    """Returns the symbol that would be converted if it were surely meant; else an empty text."""
+    """Returns the symbol that would be converted if it were surely meant; none if two may be."""
     mark, bare = split_mark(_without_labels(unit, model_unit))
     is_open = mark is Mark.LABEL and conversion(bare, model_unit) not in (None, SAME)
-    return bare_symbol(bare) if is_open else ""
+    return bare_symbol(bare) if is_open and not _candidates(unit, model_unit)[1:] else ""
 
 
 @lru_cache(maxsize=1024)
@@ -149,6 +170,8 @@ def to_model(unit: str, model_unit: str) -> Conversion:
     if change := _stated_conversion(_without_labels(unit, model_unit), model_unit):
         return change
     detail = f"it is in {quoted_unit(unit)}, and the model has {model_unit}"
+    if is_of_title(_without_labels(unit, model_unit)):
+        detail = f"{_title_reason(unit, model_unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)
 
 
@@ -182,7 +205,8 @@ def converted(
     if value < _doubted_below(unit, model_unit):
         stated = _without_labels(unit, model_unit)
         question = _LABEL_OR_UNIT if Mark.LABEL in stated else _WHICH_TEMPERATURE
-        reason = (_IN_TITLE if is_of_title(stated) else question).format(bare_symbol(stated))
+        reason = question.format(bare_symbol(stated))
+        reason = _title_reason(unit, model_unit) if is_of_title(stated) else reason
         if doubt is None:
             raise LedgerError(Code.UNIT_MISMATCH, reason)
         doubt(reason)

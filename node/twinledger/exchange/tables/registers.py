@@ -252,9 +252,9 @@ class _PropertyColumns:
         self._forced |= self._by_column("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_column("--unit", mapping.units())
         headers = dict(enumerate(table.header))
-        stated = stated_units(table.titles, headers, only_named=True)
+        stated = stated_units(table.general_titles, headers, only_named=True)
         self._stated_units = {index: unit for index, (unit, _) in stated.items()}
-        self._possible_units = possible_units(table.titles, headers)
+        self._possible_units = possible_units(table.general_titles, headers)
         self.units: dict[str, str] = {}
         self.reader = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject

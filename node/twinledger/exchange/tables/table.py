@@ -82,6 +82,7 @@ class Table:
         has_added_column: Whether its last column holds times that are no cells of the file.
         below_header: All rows of its heading below the names, such as units and types.
         group_units: By column, the units that may stand once for it and its neighbours.
+        group_titles: The titles whose units `group_units` has shared out.
     """
 
     name: str
@@ -98,6 +99,12 @@ class Table:
     has_added_column: bool = False
     below_header: Sequence[Sequence[Any]] = ()
     group_units: dict[int, str] = field(default_factory=dict)
+    group_titles: set[str] = field(default_factory=set)
+
+    @property
+    def general_titles(self) -> list[str]:
+        """The titles whose units may be those of any column."""
+        return [each for each in self.titles if each not in self.group_titles]
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.

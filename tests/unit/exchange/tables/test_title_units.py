@@ -2,6 +2,7 @@
 
 import io
 
+import openpyxl
 import pytest
 
 from twinledger.exchange.records import SampleRun
@@ -9,6 +10,7 @@ from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.headings.titles import possible_units, stated_units
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.inputs.units import converted, uncertain_unit
+from twinledger.ledger.errors import LedgerError
 
 
 @pytest.mark.parametrize(
@@ -18,7 +20,6 @@ from twinledger.inputs.units import converted, uncertain_unit
         "Tank 3 capacities (m³)",
         "Units: °F / m³",
         "Unit: hl",
-        "In l or m3",
         "Intake in cubic metres",
     ],
 )
@@ -35,6 +36,8 @@ def test_a_unit_in_any_title_may_be_meant(title):
         "Tank (F)",
         "Flow meter",
         "Hotel bar",
+        "Well pad",
+        "ATM lobby",
         "Richmond, VA",
         "Time in seconds",
     ],
@@ -52,7 +55,11 @@ def test_a_title_that_names_its_column_leaves_the_others_alone(title):
 
 def units_below(heading):
     text = f"{heading}\n2026-03-01T08:00Z,1,2,3\n2026-03-01T08:10Z,4,5,6\n"
-    records = read_source(io.BytesIO(text.encode()), TableMapping(twin="t"))
+    return units_in(io.BytesIO(text.encode()))
+
+
+def units_in(source, **options):
+    records = read_source(source, TableMapping(twin="t", **options))
     return [it.unit for it in records if isinstance(it, SampleRun)]
 
 
@@ -71,7 +78,96 @@ def test_a_unit_that_stands_once_may_be_that_of_its_whole_group(heading):
 
 @pytest.mark.parametrize("heading", ["time,air ({}),b,c", "time,air,b,c\n,{},mm,mm"])
 @pytest.mark.parametrize(
-    "unit", ["%26%23176%3BF", "&deg;F", "&amp;#xB0;F", "%C2%B0F", "%B0F", r"\u00b0F", "Â°F"]
+    "unit",
+    [
+        "%26%23176%3BF",
+        "&deg;F",
+        "&amp;#xB0;F",
+        "%C2%B0F",
+        "%B0F",
+        r"\u00b0F",
+        "Â°F",
+        "_x00B0_F",
+        r"\xb0F",
+        "&degF",
+    ],
 )
 def test_an_escaped_unit_converts(heading, unit):
     assert converted(212, units_below(heading.format(unit))[0], "degreeCelsius") == 100
+
+
+@pytest.mark.parametrize(
+    "name", [r"\\PISRV\U1001.PV", "Cost/kWh", "Pulses/min", "kWh/m2", "Phase/A"]
+)
+def test_a_path_or_a_rate_has_no_unit(name):
+    assert not any(units_below(f"time,{name},y,z"))
+
+
+@pytest.mark.parametrize(
+    ("heading", "model_unit", "expected"),
+    [
+        (",Inlet (°F),Outlet (°C)\ntime,x,y,z", "degreeCelsius", ["°F", "", ""]),
+        (",Kiln (psi),,Return (bar)\ntime,x,y,z", "pascal", ["psi", "psi", "bar"]),
+        ("Kiln,psi,,bar\ntime,x,y,z", "pascal", ["psi", "psi", "bar"]),
+        ("Temperature unit,F\ntime,x,y,z", "degreeCelsius", ["F"] * 3),
+        ("time,run_time,idle_time,z\n,min,,kW", "second", ["", "min", ""]),
+        ("time,Pump/kW,Oven/Power/MW,z", "watt", ["kW", "MW", ""]),
+        ("time,Flow/m3/h,Level/m,RH/%", "litrePerSecond", ["m3/h", "", ""]),
+        ("time,Flow/m3/h,Level/m,RH/%", "unity", ["", "", "%"]),
+    ],
+)
+def test_each_column_is_offered_its_own_unit(heading, model_unit, expected):
+    assert [uncertain_unit(it, model_unit) for it in units_below(heading)] == expected
+
+
+@pytest.mark.parametrize(
+    "heading",
+    [
+        "In bar or psi\ntime,x,y,z",
+        "All in psi\ntime,x,y,z\n,bar,,",
+        "Steam pressure (psig)\ntime,x,y,z",
+        "Unit: atm\ntime,x,y,z",
+        "time,x,y,z\n,psig,,",
+        ",°F,psig,\ntime,x,y,z",
+    ],
+)
+def test_two_units_or_one_of_a_trade_are_refused_without_a_guess(heading):
+    unit = units_below(heading)[2]
+    with pytest.raises(LedgerError, match="does not say for which columns"):
+        converted(1, unit, "bar")
+    assert not uncertain_unit(unit, "bar")
+    assert converted(1, unit, "metre") == 1
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        "Height,12 ft",
+        "Rated power,500 W",
+        "Site,Bar",
+        "Site,Hall F,State,VA",
+        "Rainfall unit,mm",
+        "Air handling unit,F",
+    ],
+)
+def test_a_key_and_its_value_are_no_group_of_columns(row):
+    assert not any(units_below(f"{row}\ntime,Rainfall,level,z")[1:])
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "cp1252"])
+@pytest.mark.parametrize("parts", [None, "join"])
+def test_a_footers_unit_may_be_meant(encoding, parts):
+    rows = [f"{1_800_000_000 + it},1,2" for it in range(2000)]
+    rows[1000:1000] = ["time,rain,y"] if parts else []
+    lines = ["time,rain,x", *rows, "", "All temperatures in °F", "Rain in mm", "Total (MWh),1"]
+    units = units_in(io.BytesIO("\n".join(lines).encode(encoding)), parts=parts)
+    assert [uncertain_unit(it, "metre") for it in units[-2:]] == ["mm", ""]
+    assert [uncertain_unit(units[-1], it) for it in ("kelvin", "joule")] == ["°F", ""]
+
+
+def test_a_sheets_footer_counts_too(tmp_path):
+    book = openpyxl.Workbook()
+    for row in (["time", "x"], ["2026-03-01T08:00Z", 1], [], ["All temperatures in °F"]):
+        book.active.append(row)
+    book.save(path := tmp_path / "log.xlsx")
+    assert uncertain_unit(*units_in(path), "kelvin") == "°F"

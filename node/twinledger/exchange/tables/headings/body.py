@@ -5,7 +5,7 @@ reader, which refuses it.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import merge
 from itertools import pairwise
@@ -14,7 +14,7 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.headings.column_groups import group_units
+from twinledger.exchange.tables.headings.column_groups import footer_in, group_units
 from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import (
     DIGITS,
@@ -56,12 +56,17 @@ class HeadedTable(Table):
 
     heading: Heading
     unsorted: Callable[[], Iterator[Block]]
+    tail: Sequence[Row]
 
 
 def headed_table(
-    heading: Heading, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]
+    heading: Heading,
+    name: str,
+    blocks: Callable[[], Iterator[Block]],
+    remarks: list[str],
+    tail: Sequence[Row],
 ) -> Table:
-    """Returns the table with a heading, given all rows below it."""
+    """Returns the table with a heading, given all rows below it and the last rows of its file."""
     table = HeadedTable(
         name,
         heading.header,
@@ -70,8 +75,9 @@ def headed_table(
         heading=heading,
         unsorted=blocks,
         below_header=[each.row[1] for each in heading.rows[1:]],
-        group_units=group_units(heading),
+        tail=tail,
     )
+    table.group_units, table.group_titles = group_units(heading, footer_in(tail, heading))
     table.titles = [" ".join(each.filled) for each in heading.titles]
     for upper, lower in pairwise(heading.titles):  # a small table of settings
         pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)

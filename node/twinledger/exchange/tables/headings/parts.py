@@ -174,8 +174,8 @@ def _spooled(spool: IO[bytes]) -> Iterator[Block]:
         position = spool.seek(position + 8 + size)  # another pass may have run meanwhile
 
 
-def _table(first: Table, heading: Heading) -> Table:
-    own = headed_table(heading, first.name, first.blocks, first.remarks)
+def _table(first: HeadedTable, heading: Heading) -> Table:
+    own = headed_table(heading, first.name, first.blocks, first.remarks, first.tail)
     own.separator, own.titles = first.separator, own.titles or first.titles
     if not unit_titles(own.titles) and own.header == first.header:
         own.titles = [

@@ -5,10 +5,10 @@ from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
 from twinledger.exchange.tables.time_headers import words
-from twinledger.inputs.headers import OR, is_mere_word, may_be_label, of_title
+from twinledger.inputs.headers import OR, is_mere_word, may_be_label, of_title, unit_like
 from twinledger.inputs.temperatures import Mark
 from twinledger.inputs.unit_names import bare_symbol, is_temperature, read_unit, unescaped
-from twinledger.inputs.units import conversion
+from twinledger.inputs.units import conversion, is_same_quantity
 from twinledger.ledger.patterns import lazy_pattern
 
 _UNIT: Final = lazy_pattern(
@@ -26,7 +26,10 @@ _WORD: Final = lazy_pattern(
 _AFTER_AMOUNT: Final = lazy_pattern(r"(?i)(\d(?<!\b20\d\d)[ -]?|[:=] ?[-+\d.,]+ ?[(\[]?|\bper )$")
 _BEFORE_AMOUNT: Final = lazy_pattern(r"[)\]]? ?([:=] ?[-+]?\d|[-+]?(?!20\d\d$)\d[\d.,]*$)")
 """These two find a fact with its own number, such as "Height (ft): 12"."""
-_ANNOUNCES: Final = lazy_pattern(r"(?i)(\b[ie]n |[(\[]|\bunits ?[:=].*)$")
+_ANNOUNCES: Final = lazy_pattern(
+    r"(?i)(\b[ie]n (\S{1,12} (and|or|und|oder) )?|[(\[]|\bunits ?[:=].*)$"
+)
+_END_OF_PHRASE: Final = lazy_pattern(r"\s*(?:$|[^\w\s]|(?:and|or|und|oder)\b)")
 _EVERYDAY: Final = lazy_pattern(r"(?i:meters?|bars?|in|var|turns?|bits?|mile|foot|mi|ha)|[A-Z]{2}")
 _OF_CLOCK: Final = lazy_pattern(r"(?i)\b(time|zeit|interval|sampl|period|elapsed)")
 _SCALE: Final = lazy_pattern(r"(?i)fahrenheit|celsius")
@@ -66,6 +69,11 @@ def unit_titles(titles: Sequence[str]) -> list[str]:
     return [it[0] for it in matches if read_unit(it[2]) and not conversion(it[2], "second")]
 
 
+def is_general(name: str) -> bool:
+    """Returns whether a name in lower case, such as "pressure", may stand for any column."""
+    return name in {*map(str.lower, units_by_type(extended=True)), "temp", "temperatur", *_OF_ALL}
+
+
 def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     """Returns the units that the titles may mean for any column, marked as uncertain.
 
@@ -73,18 +81,18 @@ def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     A title about one of `headers` does not count, unless that is a quantity such as Pressure,
     or a part of another header.
     """
-    general = {*map(str.lower, units_by_type(extended=True)), "temp", "temperatur", *_OF_ALL}
     names = {it: words(headers[it]) for it in stated_units(titles, headers, only_named=True)}
     text = "".join(f" {words(each)} " for each in headers.values()) if names else ""
-    own = {i for i, it in names.items() if it not in general and text.count(f" {it} ") == 1}
+    own = {i for i, it in names.items() if not is_general(it) and text.count(f" {it} ") == 1}
     placed = {
         it.title for it in _statements(titles, headers) if it.is_named and own & {*it.columns}
     }
     titles = [each for each in titles if each not in placed]
-    units = [match[2] for it in unit_titles(titles) if (match := _UNIT.fullmatch(it))]
+    stated = (it[2] for it in map(_UNIT.fullmatch, titles) if it and unit_like(it[2]))
+    units = [it for it in stated if not conversion(unit_like(it), "second")]
     units += filter(_is_only_unit, titles)
     units += (it for title in titles for it in _mentioned_units(unescaped(title[:_TITLE_MAX])))
-    symbols = {read_unit(it): bare_symbol(it) for it in units}
+    symbols = {read_unit(it) or it: bare_symbol(it) for it in units}
     return OR.join(map(of_title, symbols.values()))
 
 
@@ -92,14 +100,14 @@ def _mentioned_units(title: str) -> Iterator[str]:
     for match in _WORD.finditer(title):
         word, before = match[0].replace(". ", " ").rstrip("."), title[: match.start()]
         units = [word] if read_unit(word) else word.split("/")
-        if not all(map(read_unit, units)):
+        if not all(map(unit_like, units)):
             continue
         if _AFTER_AMOUNT.search(before) or _BEFORE_AMOUNT.match(title, match.end()):
             continue
         is_announced = _ANNOUNCES.search(before)
-        ends_phrase = not title[match.end() :].lstrip()[:1].isalnum()
+        ends_phrase = _END_OF_PHRASE.match(title, match.end())
         for unit in units:
-            if conversion(unit, "second"):
+            if conversion(unit_like(unit), "second"):
                 is_meant = is_announced and word == unit != "s" and not _OF_CLOCK.search(title)
             elif len(unit) == 1 and unit.isupper():  # "Tank (F)" has a label
                 is_meant = is_announced and ends_phrase and before[-1] != "("
@@ -113,15 +121,16 @@ def _mentioned_units(title: str) -> Iterator[str]:
 def _is_only_unit(title: str) -> bool:
     """A name such as "Meter" or "Bar" is rather that of a device or a room."""
     is_name = title.isalpha() and title.istitle() and title not in ("Wh", "Hz", "Pa")
-    return bool(title[1:] and not is_name and read_unit(title) and not conversion(title, "second"))
+    unit = unit_like(title) if title[3:] else read_unit(title)  # ATM and pad are words
+    return bool(title[1:] and not is_name and unit and not conversion(unit, "second"))
 
 
 def or_possible(unit: str, *possible: str, own: str) -> str:
     """Adds `possible_units` to a unit, unless the column's own one is sure or of their kind."""
     if own and (not may_be_label(own) or (is_mere_word(own) and Mark.LABEL not in own)):
         return unit
-    distinct = {read_unit(it): it for each in possible for it in each.split(OR)}
-    others = (it for it in distinct.values() if not (own and conversion(own, it)))
+    distinct = {read_unit(it) or it.lower(): it for each in possible for it in each.split(OR)}
+    others = (it for it in distinct.values() if not is_same_quantity(own, it))
     return OR.join(filter(None, (unit, *others)))
 
 
@@ -148,7 +157,7 @@ def _statements(titles: Sequence[str], headers: Mapping[int, str]) -> Iterator[_
                 yield _Statement([*columns.values()], unit, title)
             elif is_temperature(unit) and (subject in _OF_ALL or subject.startswith("temp")):
                 yield _Statement(temperatures, unit, title)
-        elif _is_only_unit(title) and len(columns) == 1:
+        elif _is_only_unit(title) and read_unit(title) and len(columns) == 1:
             yield _Statement([*columns.values()], title, title)
         elif (
             (match := _OF_COLUMN.fullmatch(title))

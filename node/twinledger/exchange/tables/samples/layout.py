@@ -133,7 +133,7 @@ def find_layout(
     layout.units = _units_by_value(table, columns, layout, units)
     _read_titles(table, columns, layout)
     if kinds := _kinds_of_readings(table, columns):
-        layout.possible_units = possible_units([*table.titles, *kinds], {})
+        layout.possible_units = possible_units([*table.general_titles, *kinds], {})
     layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
 
@@ -149,10 +149,10 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
     )
     plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
     headers = {each: table.header[each] for each in plain or numeric}
-    stated = stated_units(table.titles, headers)
+    stated = stated_units(table.general_titles, headers)
     bare = [it for it in layout.values if not table.unit(it) and it not in layout.units]
     layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
-    layout.possible_units = possible_units(table.titles, headers)
+    layout.possible_units = possible_units(table.general_titles, headers)
     used = [f"{table.label(it)} by {quoted(stated[it][1])}" for it in layout.stated_units]
     layout.notes += [f"the titles give units to {listed(used)}"] if used else []
     placed = {title for _, title in stated.values()}

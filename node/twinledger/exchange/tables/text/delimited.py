@@ -40,6 +40,7 @@ from twinledger.ledger.patterns import lazy_pattern
 NO_LINE_END: Final = "its last line has no line end; check that the file is complete"
 _BLOCK_CHARACTERS: Final = 2**19
 _HEAD_CHARACTERS: Final = 2**18
+_TAIL_BYTES: Final = 2**14
 _SEPARATORS: Final = ("\t", ";", ",", "|")
 """The first wins a tie: a comma between semicolons is a decimal mark more often than not."""
 _SPACES: Final = "  "
@@ -81,7 +82,7 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     check_width(name, len(heading.header))
     remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
     remarks.append(_REMARKS.get(separator, f'separator "{separator}"'))
-    table = headed_table(heading, name, lambda: text.blocks(heading), remarks)
+    table = headed_table(heading, name, lambda: text.blocks(heading), remarks, text.tail())
     table.separator = separator
     table.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
     if not text.has_last_line_end():
@@ -182,6 +183,18 @@ class _Text:
             if any(map(str.strip, row[1])):
                 check_width(self.name, len(row[1]))
                 yield row
+
+    def tail(self) -> list[Row]:
+        """Returns the last rows, without their line numbers."""
+        with self.path.open("rb") as file:
+            mark = file.read(4)  # it may give the byte order
+            file.seek(max(4, (self.path.stat().st_size - _TAIL_BYTES) // 4 * 4))
+            text = (mark + file.read(_TAIL_BYTES + 4)).decode(self.encoding, "replace")
+        lines = text.splitlines(keepends=True)[1:]
+        if self.separator == _SPACES:
+            return [(0, cells_in(each)) for each in lines]
+        rows = csv.reader(lines, delimiter=self.separator, skipinitialspace=True)
+        return [(0, [*map(self.unwrap, each)]) for each in rows]
 
     def has_last_line_end(self) -> bool:
         with self.path.open("rb") as file:

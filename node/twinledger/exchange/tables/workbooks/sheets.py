@@ -12,6 +12,7 @@ from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.tables.headings.body import headed_table
+from twinledger.exchange.tables.headings.column_groups import TAIL_ROWS
 from twinledger.exchange.tables.headings.header import find_heading
 from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_side_sheet
@@ -124,12 +125,12 @@ class Workbook:
         is_open = not (mapping.id or mapping.source_column or mapping.only_for("samples"))
         return [each for each in self.filled if is_open and not is_side_sheet(each)]
 
-    def rows(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
+    def rows(self, sheet: str, first_line: int = 0) -> Iterator[tuple[int, list[object]]]:
         """Yields what `sheet_rows` does."""
         part = self.sheets[sheet]
         is_held = part.values or not part.cells
         rows = sorted(part.values.items()) if is_held else self._xlsx.rows(sheet, part.rows)
-        for number, cells in rows:
+        for number, cells in dropwhile(lambda row: row[0] < first_line, rows):
             row = ([_plain(each) for each in cells] + [""] * part.columns)[: part.columns]
             for column, text in part.texts.get(number, {}).items():
                 row[column] = text
@@ -183,7 +184,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
     as_text |= dict.fromkeys((date, datetime, time, timedelta), number_formats.time_text)
 
     def rows(first_line: int) -> Iterator[tuple[int, list[Any]]]:
-        for line, cells in dropwhile(lambda row: row[0] < first_line, book.rows(sheet)):
+        for line, cells in book.rows(sheet, first_line):
             yield line, [as_text[type(it)](it) if type(it) in as_text else it for it in cells]
 
     heading = find_heading(name, rows(0), mapping)
@@ -199,7 +200,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
     remarks = ["encoding CP1252"] * part.is_encoding_assumed + [
         f"sheet {argument(sheet)}"
     ] * is_alone
-    table = headed_table(heading, name, blocks, remarks)
+    table = headed_table(heading, name, blocks, remarks, [*rows(part.rows - TAIL_ROWS)])
     table.is_encoding_assumed = part.is_encoding_assumed
     if is_alone and (others := [each for each in book.filled if each != sheet]):
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
