@@ -43,7 +43,15 @@ def day(number):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-@pytest.mark.parametrize("total", ["2026-03-{} 23:59,Total,10", "2026-03-{},,10"])
+@pytest.mark.parametrize(
+    "total",
+    [
+        "2026-03-{} 23:59,Total,10",
+        "2026-03-{},,10",
+        "2026-03-{} 23:59,Total for day,10",
+        "2026-03-{0} 23:59,Total 2026-03-{0},10",
+    ],
+)
 def test_marked_rows_that_add_up_are_totals(values, total, order):
     rows = [*day(14), total.format(14), *day(15), total.format(15)]
     assert skipping(values, "time,remark,kWh", *rows[::order]) == [1, 2, 3, 4][::order] * 2
@@ -70,3 +78,29 @@ def test_a_longer_period_of_another_series_is_a_reading(values):
 def test_each_of_many_meters_may_have_a_total(values):
     rows = [period(a, b, f"M{n},{b - a}") for n in range(120) for a, b in ((0, 1), (1, 2), (0, 2))]
     assert skipping(values, "Start,End,Meter,kWh", *rows, group_by="Meter") == [1] * 240
+
+
+@pytest.mark.parametrize("word", ["Total", "Total for day"])
+def test_a_reading_whose_remark_has_the_word_stays(values, word):
+    lines = "time,remark,kWh", *day(14), "2026-03-14 09:00,Total power failure,5"
+    assert values(*lines) == ["Total power failure", 1, 2, 3, 4, 5]
+    assert skipping(values, *lines, f"2026-03-14 23:59,{word},15") == values(*lines)
+
+
+@pytest.mark.parametrize("word", ["Daily total", "Total for day"])
+@pytest.mark.parametrize(("last", "kept"), [(20, []), (7, [7])])
+def test_a_date_below_daily_totals_is_a_total_if_it_adds_them_up(values, word, last, kept):
+    march = [it for n in (14, 15) for it in (*day(n), f"2026-03-{n} 23:59,{word},10")]
+    april = [it.replace("-03-", "-04-") for it in march]
+    lines = "time,remark,kWh", *march, "2026-03-31,,20", *april, f"2026-04-30,,{last}"
+    assert skipping(values, *lines) == [1, 2, 3, 4] * 4 + kept
+
+
+def test_a_series_that_adds_up_others_is_no_total(values):
+    rows = [f"2026-03-14 0{n}:00,{it}" for n in (1, 2) for it in ("A,1", "B,2", "Total power,3")]
+    assert len(values("time,series,value", *rows)) == 6
+
+
+def test_one_of_many_columns_that_adds_up_once_makes_no_total(values):
+    rows = (f"{it},7,7,7,7" for it in (*day(14), "2026-03-14 09:00,Total power failure,10"))
+    assert 10 in values("time,remark,a,b,c,d,e", *rows)

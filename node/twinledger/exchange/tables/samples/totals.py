@@ -5,11 +5,12 @@ until --totals says so.
 """
 
 import math
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
-from itertools import compress, groupby, islice, pairwise
+from functools import cache, cached_property
+from itertools import compress, groupby, islice, pairwise, product
 from typing import Any, Final, TypeAlias
 
 from twinledger.exchange.questions import Doubts, FileAnswer
@@ -25,11 +26,16 @@ from twinledger.ledger.patterns import lazy_pattern
 
 _TOTALS: Final = "totals over the periods of other rows"
 _WORD: Final = lazy_pattern(
-    r"(?i)(grand |sub-?|day |daily |weekly |monthly |shift |tages|monats|gesamt|zwischen)?"
-    r"(total[se]?|totaal|sum|summ[ae]|somme|suma|toplam|celkem|razem|gesamt|average|mittel(wert)?):?"
+    r"(?i)\b(grand |sub-?|day |daily |weekly |monthly |shift |tages|monats|gesamt|zwischen)?"
+    r"(total[se]?|totaal|sum|summ[ae]|somme|suma|toplam|celkem|razem|gesamt|average"
+    r"|mittel(wert)?)\b:?"
 )
 _GAP: Final = lazy_pattern(r"-99+([.,][09]+)?")
+_DIGITS: Final = lazy_pattern(r"\d+")
+_CELLS_EXAMINED: Final = 1_000_000
+_HINTS_EXAMINED: Final = 5_000
 _COLUMNS_EXAMINED: Final = 50
+_ROWS_AT_ONCE: Final = 5_000
 _RUNS_EXAMINED: Final = 100
 _SPANS_EXAMINED: Final = 100
 _TOTALS_MAX: Final = 1_000_000
@@ -39,6 +45,8 @@ _Span: TypeAlias = Sequence[Any]
 """The cells of a row's start and end."""
 _Sum: TypeAlias = tuple[float, int]
 """The sum of some numbers, and how many of them are not 0."""
+_Hint: TypeAlias = tuple[int, str]
+"""A column and a text in it, which marks totals only if the rows with that text add up."""
 
 
 def without_totals(
@@ -109,7 +117,10 @@ def _number(cell: object) -> float:
 
 
 class _Marks:
-    """A total has a word such as "Total", or only a date among whole times."""
+    """A total has a word such as "Total", or only a date among whole times.
+
+    A word within a longer remark is only a hint, and so is a date beside totals that have a word.
+    """
 
     def __init__(
         self, table: Table, first: Block, dated: list[int], keys: set[int], *, is_expected: bool
@@ -123,9 +134,91 @@ class _Marks:
         ]
         self._times = [i for i in dated[:1] if any(":" in str(it) for it in heads.get(i, ()))]
         self._is_likely = cache(self._marks_totals)
+        # Where no cell prevails, "Total power" names a series.
+        usual = {i: Counter(heads[i]).most_common(1)[0] for i in self._labels}
+        self._remarks = [
+            i for i, (cell, count) in usual.items() if not cell or 2 * count > len(heads[i])
+        ]
+        self._usual = {usual[i][0] for i in self._remarks}
+        self._has_words = any(self._with_word(first.columns[it]) for it in self._remarks)
 
     def totals_in(self, block: Block) -> set[int]:
         """Returns the lines of a block's totals."""
+        lines = self._marked_lines(block)
+        hints = self._hints(block, lines)
+        return lines.union(line for line, it in hints.items() if it in self._proven_hints)
+
+    def _with_word(self, cells: Sequence[Any]) -> set[str]:
+        return {
+            it for it in {*cells} - self._usual if isinstance(it, str) and _WORD.search(it[:80])
+        }
+
+    def _hints(self, block: Block, marked: set[int]) -> dict[int, _Hint]:
+        """Returns the hints of a block, by line. Remarks count without their numbers."""
+        texts = {
+            i: {it: _DIGITS.sub("", it) for it in self._with_word(block.columns[i])}
+            for i in self._remarks
+        }
+        for i in self._times if self._has_words or any(texts.values()) else ():
+            texts = {i: {it: it for it in self._marks(i, block.columns[i])}, **texts}
+        return {
+            line: (index, known[cell])
+            for index, known in texts.items()
+            if known
+            for line, cell in zip(block.lines, block.columns[index], strict=True)
+            if cell in known and line not in marked
+        }
+
+    def _hinted_rows(self) -> Iterator[tuple[_Hint | None, int, Sequence[Any]]]:
+        """Yields the rows, each total and hint with its line. Other rows have the line 0."""
+        for block in self._table.blocks():
+            marked = self._marked_lines(block)
+            hints = self._hints(block, marked)
+            for line, cells in zip(block.lines, zip(*block.columns, strict=True), strict=True):
+                yield hints.get(line), line * (line in hints or line in marked), cells
+
+    @cached_property
+    def _proven_hints(self) -> set[_Hint]:
+        """The hints of which enough rows add up those above them, or those below them."""
+        rows = islice(self._hinted_rows(), _CELLS_EXAMINED // len(self._first.columns))
+        runs = [
+            (hint, bool(line), self._sums(it[2] for it in run))
+            for (hint, line), run in islice(groupby(rows, lambda it: it[:2]), _HINTS_EXAMINED)
+        ]
+        counts = Counter(hint for hint, _, _ in runs)
+        proofs = Counter(
+            hint
+            for side, column in product((runs, runs[::-1]), self._values)
+            for hint, fits in Counter(self._adding_up(side, column)).items()
+            if fits >= self._share_min * counts[hint]
+        )
+        # Among many columns, one adds up by chance.
+        width = len(self._values) - len(self._labels)
+        return {hint for hint, columns in proofs.items() if 4 * columns * counts[hint] >= width}
+
+    def _adding_up(
+        self, runs: list[tuple[_Hint | None, bool, dict[int, _Sum]]], column: int
+    ) -> Iterator[_Hint]:
+        """Yields the hint of each row that sums up the readings since the top or another total."""
+        so_far = top = last_total = last_grand_total = (0.0, 0)
+        last_alike: dict[_Hint | None, _Sum] = {}
+        for hint, is_marked, sums in runs:
+            own, is_total = sums[column], is_marked
+            if hint:
+                starts = [top, last_grand_total]
+                if hint[0] in self._remarks:
+                    starts += last_total, last_alike.get(hint, top)
+                spans = ((so_far[0] - total, so_far[1] - terms) for total, terms in starts)
+                if is_total := any(_adds_up(own, it) for it in spans):
+                    yield hint
+                    last_grand_total = so_far if last_total == so_far else last_grand_total
+            if is_total:
+                last_total = so_far
+            else:
+                so_far = so_far[0] + own[0], so_far[1] + own[1]
+            last_alike[hint] = so_far
+
+    def _marked_lines(self, block: Block) -> set[int]:
         lines: set[int] = set()
         for index in (*self._times, *self._labels):
             cells = block.columns[index]
@@ -160,10 +253,11 @@ class _Marks:
 
     def _sums(self, rows: Iterator[Sequence[Any]]) -> dict[int, _Sum]:
         sums = dict.fromkeys(self._values, (0.0, 0))
-        for cells in rows:
-            for index, (total, terms) in sums.items():
-                if number := _number(cells[index]):
-                    sums[index] = total + number, terms + 1
+        while some := [*islice(rows, _ROWS_AT_ONCE)]:
+            for index in sums:
+                for cell, count in Counter(it[index] for it in some).items():
+                    if number := _number(cell):
+                        sums[index] = sums[index][0] + number * count, sums[index][1] + count
         return sums
 
 
