@@ -152,3 +152,29 @@ def test_an_empty_time_is_no_matter_of_its_format(table):
 def test_hours_count_from_the_date_in_a_title(table):
     lines = "2017-11-04 Output", "Hour,a,b", *(f"{n},1.5,2" for n in range(1, 25))
     assert next(answered(table, *lines)).series["p a"][-1][0] == "2017-11-05T00:00:00Z"
+
+
+@pytest.mark.parametrize(
+    ("header", "cell"),
+    [("Measured at", "2026-03-14 0{}:00"), ("Sample date,Sample time", "2026-03-14,0{}:00")],
+)
+def test_a_time_of_measuring_far_from_the_time_stamp_is_asked_about(table, header, cell):
+    rows = [f"2026-03-18 0{n}:03,{cell.format(n)},1.5" for n in (1, 2, 3)]
+    readings = answered(table, f"Timestamp,{header},a", *rows)
+    assert [it.series["p a"][0][0][8:16] for it in readings] == ["14T01:00", "18T01:03"]
+
+
+@pytest.mark.parametrize(
+    ("header", "cell"),
+    [
+        ("Measured at", "2026-03-18 0{}:20"),
+        ("Measured at", "2026-03-18 1{}:00"),
+        ("Measurement date", "2026-03-14 08:00"),
+        ("Last measured at", "2026-03-14 0{}:00"),
+        ("Sample time", "{}"),
+    ],
+    ids=["a delay", "a zone", "the start", "an event", "a duration"],
+)
+def test_the_time_stamp_stands_beside_a_time_that_does_not_contradict_it(table, header, cell):
+    rows = [f"2026-03-18 0{n}:03,{cell.format(n)},1.5" for n in (1, 2, 3)]
+    assert table(f"Timestamp,{header},a", *rows).series["p a"][0][0] == "2026-03-18T01:03:00Z"

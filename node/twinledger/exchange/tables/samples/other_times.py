@@ -52,11 +52,19 @@ _OF_ACTIVITY: Final = lazy_pattern(
 )
 """Matches the header of a clock that may say how long something has run."""
 _NEAR_ZERO_US: Final = 600 * SECOND_US
+_DELAY_US_MAX: Final = 300 * SECOND_US
+_OFFSET_US_MAX: Final = 14 * HOUR_US
 _OTHER_CLOCK: Final = lazy_pattern(
     r"\b(server|host|pc|system|gateway|device|logger|rtc|plc|gps|ntp|local|solar|sent"
     r"|(receiv|creat|updat|upload|ingest|insert|arriv)\w*)\b"
 )
 """Matches the header of a second clock for the same row, which need not agree with the first."""
+_OF_MEASURING: Final = lazy_pattern(
+    r"((measured|sampled|observed)( at| on)?|mess(zeit(punkt)?|datum)"
+    r"|(measure(d|ment)|sampl(ed?|ing)|observation|reading) (date|(date ?)?time( ?stamp)?)"
+    r"|(date|(date ?)?time) (measured|sampled|of (measurement|sampling|observation|reading)))"
+    r"( utc| gmt| local)?"
+)
 
 
 def check_other_times(
@@ -85,8 +93,9 @@ def check_other_times(
         is_last = bool(values) and max(values) < min(times)
         leading = (rest - spare - columns.typed()) & {*range(min(values) if is_last else 0)}
         better = chosen.far_counts({*rising} - alike - spare, trusts_zone=False)
-        if better := better or [*filter(chosen.is_overruled_by, sorted(leading)[:2])]:
-            _ask_which_is_right(table, times, better[0], doubts)
+        better = better or [*filter(chosen.is_overruled_by, sorted(leading)[:2])]
+        if rival := better[:1] or chosen.far_time_of_measuring(rest - columns.typed()):
+            _ask_which_is_right(table, times, rival, doubts)
             return
     others = {*unused, *spare, *alike} - {*(values if is_chosen else ())}
     clocks = columns.mostly(is_clock, rest & {*others, *(it + 1 for it in others)})
@@ -211,14 +220,14 @@ def _second_clocks(
     return clocks
 
 
-def _ask_which_is_right(table: Table, times: list[int], index: int, doubts: Doubts) -> None:
+def _ask_which_is_right(table: Table, times: list[int], rival: list[int], doubts: Doubts) -> None:
     doubts.add(
-        f"the times in {table.label(index)} contradict those in {table.labels(times)}: add --time"
+        f"the times in {table.labels(rival)} contradict those in {table.labels(times)}: add --time"
         " COL for the right ones",
         "time",
         answers=[
             FileAnswer(f"it is in {table.labels(it)}", {"time": [*map(table.reference, it)]})
-            for it in ([index], times)
+            for it in (rival, times)
         ],
     )
 
@@ -276,6 +285,21 @@ class _ChosenTime:
             and self._is_long_after(index)
         )
 
+    def far_time_of_measuring(self, among: set[int]) -> list[int]:
+        """Returns the columns whose header says when a row was measured, if they disagree."""
+        columns, own = self._columns, self._times
+        named = [i for i, it in enumerate(self._table.header) if _OF_MEASURING.fullmatch(words(it))]
+        for index in sorted(among.intersection(named))[:2] if {*own}.isdisjoint(named) else ():
+            cells = columns.cells(index)
+            if not cells or not (date_format("date", cells) or nearly_all(looks_like_time, cells)):
+                continue
+            rival = [index, *columns.mostly(is_clock, among.intersection(named, [index + 1]))]
+            # One time for all rows is rather the start of the measurement.
+            is_fixed = len({*_texts(self._first, rival)}) == 1 < len({*self._first_us})
+            if not is_fixed and self._is_far_from(rival):
+                return rival
+        return []
+
     def agrees_with(self, rivals: list[list[int]]) -> bool:
         """Returns whether all rivals repeat the time, its date or its clock in every row."""
         copies = rivals
@@ -320,10 +344,22 @@ class _ChosenTime:
             self._table, self._first, times, options, Doubts(""), lambda it: [0] * len(it.lines)
         )
 
+    def _gaps_us(self, rival: list[int]) -> list[int]:
+        pairs = zip(self._first_us, self._first_times(rival), strict=False)
+        return [a - b for a, b in pairs if a and b] or [0]
+
+    def _is_far_from(self, rival: list[int]) -> bool:
+        """Returns whether most rows differ by more than a delay, a zone or a missing clock."""
+        gaps_us, half_hour_us = self._gaps_us(rival), HOUR_US // 2
+        gap_us = median(map(abs, gaps_us))
+        if any(":" not in _texts(self._first, it)[0] for it in (self._times, rival)):
+            return gap_us > DAY_US + _OFFSET_US_MAX
+        delay_us = median(min(it % half_hour_us, -it % half_hour_us) for it in gaps_us)
+        return gap_us > (half_hour_us if delay_us > _DELAY_US_MAX else _OFFSET_US_MAX)
+
     def _is_long_after(self, index: int) -> bool:
         """Returns whether the chosen times are later by more than a zone or a short delay."""
-        pairs = zip(self._first_us, self._first_times([index]), strict=False)
-        gaps_us = [a - b for a, b in pairs if a and b] or [0]
+        gaps_us = self._gaps_us([index])
         is_shift = all(abs(it) <= DAY_US and not it % (HOUR_US // 4) for it in gaps_us)
         is_shift &= max(gaps_us) - min(gaps_us) in (0, HOUR_US)
         has_clock = clock_in(self._columns.cells(index)[0])
@@ -355,7 +391,7 @@ class _ChosenTime:
         allowed_us = range(-margin_us, margin_us + 1)
         own, others = ({*words(self._table.header[it[0]]).split()} for it in (times, other))
         if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
-            allowed_us = range(-14 * HOUR_US, 14 * HOUR_US + 1, HOUR_US // 4)
+            allowed_us = range(-_OFFSET_US_MAX, _OFFSET_US_MAX + 1, HOUR_US // 4)
         reader = self._reader(other)
         spelled, counted = (self._own, reader) if form else (reader, self._own)
         shifts_us: set[int] = set()
