@@ -572,3 +572,64 @@ def test_an_answer_stays_chosen_when_another_sheet_has_its_question(ana, tmp_pat
     ana.press("Show the plan")
     expect(ana.page.locator(".plan")).to_contain_text("2026-02-01")
     ana.check("import-sheet")
+
+
+def plan_of(ana, file, *lines):
+    ana.upload("File", file, "\n".join([*lines, ""]).encode())
+    ana.press("Show the plan")
+
+
+def after_one_reading(ana, tmp_path):
+    pump = ana.twin(model="")
+    ana.open("/import")
+    plan_of(ana, tmp_path / "first.csv", "Time,Sensor,Temp", "2026-03-14T08:00Z,oak,10.5")
+    ana.page.locator(".inquiry").get_by_label("Twin", exact=True).fill(pump)
+    ana.press("Show the plan")
+    ana.page.get_by_role("button", name="Record").click()
+    expect(ana.page.locator("main")).to_contain_text("Recorded")
+    return pump
+
+
+@full
+def test_a_choice_below_the_plan_settles_a_second_sensor_for_that_file_alone(ana, tmp_path):
+    pump = after_one_reading(ana, tmp_path)
+    rows = "08:00Z,oak,10.5", "09:00Z,oak,11.5", "09:00Z,ash,30.5"
+    lines = "Time,Sensor,Temp", *(f"2026-03-14T{it}" for it in rows)
+    ana.page.get_by_text("More options").click()
+    ana.field("Columns that name sensors, one a line").fill("Sensor")
+    for name, is_applied in (("a.csv", False), ("b.csv", True), ("c.csv", True)):
+        plan_of(ana, tmp_path / name, *lines)
+        expect(ana.page.locator(".plan")).to_contain_text(name)
+        expect(ana.page.get_by_role("radio", checked=True)).to_have_count(0)
+        ana.page.get_by_role("radio").first.check()
+        if is_applied:
+            ana.check("import-stopped")
+            ana.press("Update the plan")
+            expect(ana.page.get_by_role("button", name="Record")).to_be_visible()
+    with ana.page.expect_download() as saved:
+        ana.press("Save the options")
+    assert "oak/*=*" in saved.value.path().read_text()
+    ana.press("Record 2 samples")
+    expect(ana.page.locator("main")).to_contain_text("Recorded")
+    assert [value for _, value in ana.twins__samples(pump, "Temp")] == [10.5, 11.5]
+
+
+@full
+def test_a_choice_about_a_conflict_holds_for_one_twin_and_may_take_a_reason(ana, tmp_path):
+    pump = after_one_reading(ana, tmp_path)
+    plan_of(ana, tmp_path / "a.csv", "Time,Temp", "2026-03-14T08:00Z,12.5")
+    ana.page.get_by_role("radio").first.check()
+    ana.press("Update the plan")
+    expect(ana.field("On a conflict")).to_have_value("skip")
+    ana.field("Twin").fill("another")
+    ana.press("Show the plan")
+    expect(ana.field("On a conflict")).to_have_value("")
+    ana.field("Twin").fill(pump)
+    ana.press("Show the plan")
+    ana.page.get_by_role("radio").last.check()
+    ana.page.locator(".inquiry").get_by_role("textbox").fill("calibrated")
+    ana.press("Update the plan")
+    expect(ana.field("Reason to correct conflicting readings")).to_have_value("calibrated")
+    ana.page.get_by_role("button", name="Record").click()
+    expect(ana.page.locator("main")).to_contain_text("Recorded")
+    assert [value for _, value in ana.twins__samples(pump, "Temp")] == [12.5]

@@ -129,6 +129,8 @@ def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str
 
 def texts_of(options: Options) -> dict[str, str]:
     """Returns what the fields of some options hold."""
+    if "reason" in options:  # one field stands for --correct and --reason
+        options = {**options, "correct": options["reason"]}
     return {
         key: "yes" if it is True else "\n".join(it) if isinstance(it, tuple) else str(it)
         for key, it in {**options, **TableMapping.among(options).given()}.items()

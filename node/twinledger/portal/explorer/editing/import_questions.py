@@ -1,4 +1,4 @@
-"""An import's questions as a part of its form, beside the first rows of the file."""
+"""An import's questions as a part of its form, beside the file's first rows or below its plan."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -36,9 +36,28 @@ def add(
                     text = in_words(question.problem if question.answers else question.text)
                     is_word = text.partition(" ")[0].isalpha()  # and no name of a file
                     Tag("legend", text=text[:1].upper() + text[1:] if is_word else text)
-                    _add_answers(question, number, held)
+                    _add_answers(question.answers, str(number), held)
                     _add_fields(question, keys, texts, columns)
     return drawn
+
+
+def add_to_plan(answers: Sequence[FileAnswer], form: Tag) -> None:
+    """Adds the answers of a stopped plan. They stand outside the form that submits them."""
+    with elements.line(classes="inquiry"), Tag("fieldset"):
+        Tag("legend", text="How should the import go on?")
+        _add_answers(answers, "plan", (), form.html_id)
+
+
+def chosen_among(
+    answers: Sequence[FileAnswer], texts: forms.Fields, name: str = "plan"
+) -> FileAnswer | None:
+    """Returns the answer that a submitted form has for the plan, or for one question."""
+    for index, answer in enumerate(answers):
+        text = texts.get(f"blank-{name}-{index}", "").strip()
+        choice = texts.get(f"answer-{name}", str(index) if text else None)
+        if choice == str(index) and (text or not answer.blank):
+            return answer.filled(text)
+    return None
 
 
 def chosen(
@@ -51,14 +70,11 @@ def chosen(
     valid, held = list[FileAnswer](), list[FileAnswer]()
     given = valid
     for number, question in enumerate(questions):
-        for index, answer in enumerate(question.answers):
-            text = texts.get(f"blank-{number}-{index}", "").strip()
-            choice = texts.get(f"answer-{number}", str(index) if text else None)
-            if choice == str(index) and (text or not answer.blank):
-                given.append(answer.filled(text))
-                if index and not _OF_THE_TABLE.isdisjoint(answer.options):
-                    given = held
-                break
+        if answer := chosen_among(question.answers, texts, str(number)):
+            given.append(answer)
+            is_first = chosen_among(question.answers[:1], texts, str(number))
+            if not is_first and not _OF_THE_TABLE.isdisjoint(answer.options):
+                given = held
     return valid, held
 
 
@@ -69,21 +85,26 @@ def _typed_options(question: FileQuestion) -> Sequence[str]:
     return question.options if is_typed else blanks
 
 
-def _add_answers(question: FileQuestion, number: int, held: Sequence[FileAnswer]) -> None:
-    if all(each.is_mere_blank for each in question.answers):
+def _add_answers(
+    answers: Sequence[FileAnswer], name: str, held: Sequence[FileAnswer], form: str | None = None
+) -> None:
+    if all(each.is_mere_blank for each in answers):
         return
-    if kept := next((it for it in question.answers for a in held if it.options == a.options), None):
+    if kept := next((it for it in answers for a in held if it.options == a.options), None):
         elements.note("You chose another table. Check that your answer holds for this one too.")
-    for index, answer in enumerate(question.answers):
+    for index, answer in enumerate(answers):
         with Tag("label", "tick"):
             # An answer that is set in advance could override what the user types into a field.
             is_set = answer is kept if kept else not index and answer.is_mere_blank
-            Tag("input", type="radio", name=f"answer-{number}", value=index, defaultChecked=is_set)
+            radio = Tag("input", type="radio", name=f"answer-{name}", value=index, form=form)
+            radio.set(defaultChecked=is_set)
             elements.text(
                 in_words(answer.label) + " (recommended)" * (answer.is_safe and not index)
             )
         if answer.blank and not answer.is_mere_blank:
-            elements.field(answer.blank.capitalize(), f"blank-{number}-{index}", autocomplete="off")
+            elements.field(
+                answer.blank.capitalize(), f"blank-{name}-{index}", autocomplete="off", form=form
+            )
 
 
 def _add_fields(

@@ -76,11 +76,13 @@ class _ImportPage:
         self._last_file: Upload | None = None
         self._last_saved: Upload | None = None
         self._copied: forms.Fields = {}
+        self._before_choices: forms.Fields = {}
+        self._from_choices: forms.Fields = {}
         self._exact = TableMapping()
         self._is_busy = False
         self._reported_s = 0.0
         with elements.card(classes="stack"):
-            form = forms.form(self._plan)
+            form = self._form = forms.form(self._plan)
         with form, Tag("fieldset", "stack plain") as self._fields:
             self._file = FileField(visit, "File", bytes_max=FILE_BYTES_MAX, required=True)
             elements.note(_formats())
@@ -171,6 +173,8 @@ class _ImportPage:
     async def _plan(self, texts: forms.Fields) -> None:
         if self._is_busy:
             return
+        offered = self._planned.plan.answers if self._planned else ()
+        choice, previous = import_questions.chosen_among(offered, texts), self._exact
         self._forget()
         texts = dict(texts)
         with self._working(texts):
@@ -178,8 +182,13 @@ class _ImportPage:
             if file is None:
                 raise inputs.missing("choose a file")
             if file is not self._last_file:
-                self._last_file, self._open, self._columns = file, (), []
+                self._last_file, self._open, self._columns, choice = file, (), [], None
+                self._undo_choices(texts)
+            elif _subject(texts) != _subject(import_options.texts_of(previous.given())):
+                self._undo_choices(texts)
             mapping = self._fill_in(texts, saved)
+            if choice and mapping == previous:
+                mapping = self._apply_choice(choice, texts)
             self._planned = await self._imports.plan(
                 self._actor,
                 _source(file),
@@ -211,16 +220,37 @@ class _ImportPage:
         self._exact = TableMapping.among(options | {"tags": kept.tags})
         return self._exact
 
+    def _apply_choice(self, choice: FileAnswer, texts: dict[str, str]) -> TableMapping:
+        """Puts the answer to a stopped plan into the fields."""
+        options = choice.added_to(self._exact.given())
+        new = {k: it for k, it in import_options.texts_of(options).items() if k in choice.options}
+        self._before_choices = {key: texts.get(key, "") for key in new} | {**self._before_choices}
+        self._from_choices = {**self._from_choices, **new}
+        texts |= new
+        self._exact = TableMapping.among(options)
+        return self._exact
+
+    def _undo_choices(self, texts: dict[str, str]) -> None:
+        """Resets the fields that answers to earlier plans filled, unless edited since."""
+        for key, text in self._from_choices.items():
+            if texts.get(key, "").splitlines() == text.splitlines():
+                texts[key] = self._before_choices[key]
+        self._before_choices, self._from_choices = {}, {}
+
     def _draw_plan(self, planned: Planned, texts: forms.Fields, mapping: TableMapping) -> None:
         plan, obstacle = planned.plan, planned.obstacle
         causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
         deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
         advised = [it for each in (*causes, *plan.notes) for it in advised_options(each)]
         self._draw_options(texts, [*advised, *deciding])
+        is_listed = obstacle and obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
+        answers = plan.answers if is_listed else ()
         with self._outcome, elements.card("The plan", classes="stack"):
             _lines(str(plan).splitlines(), {it for it in plan.notes if it.startswith("  ")})
-            if obstacle:
-                is_listed = obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
+            if obstacle and obstacle.code is Code.IMPORT_REFUSED and answers:
+                step = f"Choose below, or correct the file or the options. ({obstacle.code})"
+                elements.alarm(LedgerError(obstacle.code).message, step)
+            elif obstacle:
                 brief = LedgerError(obstacle.code, next_step=obstacle.next_step)
                 _problem(brief if is_listed else obstacle)
             elif not plan.new.total:
@@ -228,7 +258,11 @@ class _ImportPage:
             else:
                 signer = words.authors([self._actor.identity])
                 elements.line(f"You sign as {signer}. The ledger keeps this for good.")
+            if answers:
+                import_questions.add_to_plan(answers, self._form)
             with elements.line(classes="beside decision"):
+                if answers:
+                    forms.submit_button("Update the plan", form=self._form.html_id)
                 if plan.new.total and not obstacle:
                     run = partial(self._run, planned, texts)
                     elements.button(f"Record {plan.new}", run, "button primary")
@@ -262,6 +296,11 @@ class _ImportPage:
             if not self._outcome.is_deleted:
                 with self._outcome.clear():
                     _result(result)
+
+
+def _subject(texts: forms.Fields) -> list[list[str]]:
+    """Returns the fields that say which table goes to which twins. A choice holds for these."""
+    return [texts.get(it, "").split() for it in ("sheet", "table", "twin", "twin_column", "model")]
 
 
 def _source(upload: Upload) -> Source:
