@@ -115,7 +115,14 @@ class Affixes(NamedTuple):
     def around(self, name: str) -> str:
         """Returns a name with these texts."""
         start = "".join(self.before)
-        return (start.removesuffix("/") if name == self.implied else start + name) + self.after
+        return (start[:-1] if name == self.implied else start + name) + self.after
+
+    def noted_in(self, known: "dict[str, Affixes]", name: str) -> str:
+        """Does as `around`, and notes these under the result. No import takes more than fit."""
+        name = self.around(name)
+        if len(known) <= ENTRIES_MAX:
+            known[name] = self
+        return name
 
     def inside(self, name: str) -> str:
         """Undoes `around`."""

@@ -231,3 +231,14 @@ def test_a_shared_part_is_named_beside_the_repeats_within_a_table(ledger, file, 
     with refused(Code.FILE_AMBIGUOUS, "counts 'Nut' too") as raised:
         ledger.imports.plan(*names, id="Part")
     assert "repeats line 2" in raised.value.detail
+
+
+def test_a_day_in_each_row_keeps_its_series_when_a_second_building_appears(site):
+    rows = [
+        "Date,Wing," + ",".join(f"{it:02}:00" for it in range(24)),
+        "2026-03-01,east," + ",".join(map(str, range(24))),
+        "2026-03-01,west" + ",7" * 24,
+    ]
+    first = site.run(options := {"zone": "UTC"}, a=rows[:2])
+    kept = site.plan(options, a=rows).answers[0].added_to(options)
+    assert site.run(kept) == first | {"west": [7] * 24}

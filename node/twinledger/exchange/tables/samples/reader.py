@@ -113,7 +113,7 @@ class SampleReader:
         self._good = {each.strip().casefold() for each in mapping.good}
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[SeriesKey] = set()
-        self._affixes: dict[str, Affixes] = {}
+        self._affixes = table.affixes if isinstance(table, LongTable) else {}
         self._rows = SampleRows(table)
         self._unlisted: set[str] = set()
         self._bad_qualities: Counter[str] = Counter()
@@ -242,10 +242,7 @@ class SampleReader:
         before = tuple(f"{each or '-'}/" for each in sensor)
         implied = header if before and not name else ""
         affixes = Affixes(before, f" [{unit}]" if unit else "", len(before), implied)
-        name = affixes.around(name or header)
-        if self._tags is None and name not in self.layout.new_names:
-            self._affixes[name] = affixes
-        return name
+        return affixes.noted_in(self._affixes, name or header)
 
     def _all_cells(self) -> Iterator[tuple[SeriesKey, Sequence[int], Sequence[Any]]]:
         for whole in self._table.blocks():
@@ -303,7 +300,8 @@ class SampleReader:
             part = slice(start, start := start + count)
             samples = times_us[part], values[part], lines[part]
             run = SampleRun(self._table.name, *names, *samples, texts=texts[part])
-            run.affixes = self._affixes.get(key.series, NO_AFFIXES)
+            is_renamed = self._tags is not None or key.series in self.layout.new_names
+            run.affixes = NO_AFFIXES if is_renamed else self._affixes.get(key.series, NO_AFFIXES)
             yield self._types.with_unit(run, key, beside, self._values)
 
     def _unlisted_tag(self, tag: str, count: int) -> Loss:

@@ -10,6 +10,7 @@ from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from twinledger.exchange.questions import Doubts, FileAnswer
+from twinledger.exchange.records import Affixes
 from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.mapping import TableMapping
@@ -100,7 +101,11 @@ def stacked(
     notes = [text.format(table.labels(it)) for text, it in sentences.items() if it]
     values = [_Values(i, names[i], table.unit(i), it, keys[it[0]]) for i, it in times_of.items()]
     header = [table.reference(starts[0]), *_AFTER_TIME]
-    long = LongTable.of(table, header, partial(_stack, values), times[0], notes + columns.notes)
+    affixes: dict[str, Affixes] = {}
+    long = LongTable.of(
+        table, header, partial(_stack, values, affixes), times[0], notes + columns.notes
+    )
+    long.affixes = affixes
     return long, _long_mapping(table, mapping, header[0], names)
 
 
@@ -125,11 +130,11 @@ def _times_by_column(indexes: list[int], times: list[list[int]], side: str) -> d
     return {it: times[bisect(borders, it)] for it in indexes}
 
 
-def _stack(values: Sequence[_Values], block: Block) -> Block:
+def _stack(values: Sequence[_Values], affixes: dict[str, Affixes], block: Block) -> Block:
     """Returns a row for each value. A line without any becomes an empty row."""
     rows: list[Row] = []
     for each in values:
-        times, series = _texts(block, each.times), _names(block, each.keys, each.name)
+        times, series = _texts(block, each.times), _names(block, each.keys, each.name, affixes)
         cells = zip(block.lines, times, series, block.columns[each.column], strict=True)
         rows += [
             (line, (time, name, cell, each.unit))
@@ -230,10 +235,12 @@ def _check_sensors(
     doubts.stop_if_any()
 
 
-def _names(block: Block, keys: Sequence[int], name: str) -> list[str]:
+def _names(block: Block, keys: Sequence[int], name: str, affixes: dict[str, Affixes]) -> list[str]:
     """Returns the series of each row, after the names of its sensor."""
-    sensors = ([name_in(cell) or "-" for cell in block.columns[it]] for it in keys)
-    return list(map("/".join, zip(*sensors, [name] * len(block.lines), strict=True)))
+    if not keys:
+        return [name] * len(block.lines)
+    sensors = ([f"{name_in(cell) or '-'}/" for cell in block.columns[it]] for it in keys)
+    return [Affixes(it, "", len(keys)).noted_in(affixes, name) for it in zip(*sensors, strict=True)]
 
 
 def _texts(block: Block, time: Sequence[int]) -> list[str]:

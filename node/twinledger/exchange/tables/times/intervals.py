@@ -8,12 +8,12 @@ import calendar
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import accumulate, islice
 from typing import Any, Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
-from twinledger.exchange.records import Refusal, advising
+from twinledger.exchange.records import Affixes, Refusal, advising
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
 from twinledger.exchange.tables.columns import Columns, column_in
 from twinledger.exchange.tables.headings.shapes import SUMMARY, UNIT_HEADER
@@ -66,9 +66,11 @@ class LongTable(Table):
 
     Attributes:
         misfit: Returns the refusal of a line that could not be unfolded.
+        affixes: Those of the series in the blocks that were read so far.
     """
 
     misfit: Callable[[Row], Refusal]
+    affixes: dict[str, Affixes] = field(default_factory=dict)
 
     @classmethod
     def of(
@@ -230,13 +232,15 @@ class _Rows:
             long: list[list[Any]] = [[] for _ in header]
             rows = zip(*block.columns, strict=True)
             for line, day, row in zip(block.lines, self._dates(block), rows, strict=True):
-                names = [name_in(row[it]) for it in keys]
+                names = tuple(f"{name} " for it in keys if (name := name_in(row[it])))
                 for (run, qualities), unit in zip(values, stated, strict=True):
                     cells = [row[it] for it in run.columns]
                     times = self._times_of(day, cells)
                     count = len(times)
                     own = run.name if len(values) > 1 or not mapping.series else ""
-                    series = " ".join(filter(None, (*names, mapping.series, own))) or "value"
+                    bare = " ".join(filter(None, (mapping.series, own)))
+                    affixes = Affixes(names, "", len(names), "value" if names and not bare else "")
+                    series = affixes.noted_in(long_table.affixes, bare or "value")
                     more = [times, [series] * count, cells[:count]]
                     more += [[row[units[0]] if units and not unit else unit] * count]
                     more += [[row[it] for it in qualities[:count]]] * has_qualities
