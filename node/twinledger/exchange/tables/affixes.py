@@ -46,7 +46,7 @@ class SensorRenames:
         self._spans: dict[tuple[str, str], dict[str, _Span]] = {}
 
     def applied(self, path: str, read: Reader, mapping: TableMapping) -> Iterator[Record]:
-        """Yields the records of one source. `path` is empty if it is no file or folder."""
+        """Yields the records of one source. `path` is empty if it has no name."""
         rules = mapping.sensor_renames()
         self._is_used = dict.fromkeys(rules, False) | self._is_used
         names_of = lru_cache(65_536)(_Namer(path, mapping).names)

@@ -171,3 +171,10 @@ def test_a_sheets_footer_counts_too(tmp_path):
         book.active.append(row)
     book.save(path := tmp_path / "log.xlsx")
     assert uncertain_unit(*units_in(path), "kelvin") == "°F"
+
+
+def test_between_centred_labels_either_unit_may_be_meant():
+    text = ",,Inlet (°C),,,Outlet (°F),\ntime,a1,a2,a3,b1,b2,b3\n2026-03-01T08:00Z,1,2,3,4,5,6\n"
+    records = read_source(io.BytesIO(text.encode()), TableMapping(twin="t"))
+    both = [it.series for it in records if isinstance(it, SampleRun) and " or " in it.unit]
+    assert both == ["a1", "a3", "b1", "b3"]

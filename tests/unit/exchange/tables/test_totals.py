@@ -104,3 +104,8 @@ def test_a_series_that_adds_up_others_is_no_total(values):
 def test_one_of_many_columns_that_adds_up_once_makes_no_total(values):
     rows = (f"{it},7,7,7,7" for it in (*day(14), "2026-03-14 09:00,Total power failure,10"))
     assert 10 in values("time,remark,a,b,c,d,e", *rows)
+
+
+def test_a_spanning_period_may_have_a_longer_remark(values):
+    rows = period(0, 1, "1,"), period(1, 2, "2,"), period(0, 2, "3,Total for day")
+    assert skipping(values, "Start,End,kWh,Note", *rows) == [1, 2]

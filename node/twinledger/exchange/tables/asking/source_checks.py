@@ -1,7 +1,7 @@
 """Reads sources as an import does: with the checks between tables, and with the final names."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -20,8 +20,10 @@ class CheckedSource:
     def __init__(
         self, source: object, read: Reader, sensors: SensorNames, parts: SharedParts
     ) -> None:
-        self._path = str(Path(source)) if isinstance(source, str | os.PathLike) else ""
-        key = os.path.realpath(self._path) if self._path else read
+        key: Hashable = read
+        self._path = str(getattr(source, "name", "")) if hasattr(source, "readinto") else ""
+        if isinstance(source, str | os.PathLike):
+            self._path, key = str(Path(source)), os.path.realpath(source)
         self._read = partial(sensors.checked, partial(parts.checked, key, read))
 
     def records(self, mapping: TableMapping, renames: SensorRenames) -> Iterator[Record]:

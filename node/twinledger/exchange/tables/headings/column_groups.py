@@ -52,11 +52,20 @@ def group_units(heading: Heading, footer: Sequence[str]) -> tuple[dict[int, str]
         if row in upper and len({it for each in spread.values() for it in each}) > 1:
             titles.add(title := " ".join(row.filled))
             pooled = possible_units([title], {}).split(OR)
+        cells = essence(row)
+        is_centred = bool(pooled) and _may_be_centred(cells, heading)
         for column, each in units.items():
             each.extend(own := spread.get(column, []))
+            own = [] if is_centred and not any(cells[column : column + 1]) else own
             each.extend(it for it in pooled if not any(is_same_quantity(it, one) for one in own))
     joined = {i: OR.join(filter(None, dict.fromkeys(it))) for i, it in units.items() if any(it)}
     return joined, titles
+
+
+def _may_be_centred(cells: Sequence[str], heading: Heading) -> bool:
+    """Returns whether a column of values stands left of all labels, so a group may begin there."""
+    first = next((index for index, cell in enumerate(cells) if index and cell), 0)
+    return not all(TIME_HEADER.fullmatch(folded(it)) for it in heading.header[1:first])
 
 
 def _as_titles(lines: Sequence[str], heading: Heading) -> dict[int, list[str]]:

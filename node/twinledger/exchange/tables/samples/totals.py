@@ -305,13 +305,18 @@ class _Periods:
         pairs = [(written(total[it]), written(row[it])) for it in self._others]
         return (
             all(total[it] in ("", row[it]) for it in self._keys)
-            and all(it in ("", own) or numeral_of(it) or _WORD.fullmatch(it) for it, own in pairs)
+            and all(it in ("", own) or numeral_of(it) or _is_remark(it, own) for it, own in pairs)
             and (
                 any(numeral_of(it) and own for it, own in pairs)
                 or not any(numeral_of(own) for _, own in pairs)
             )
             and _is_longer(total[self._span], row[self._span])
         )
+
+
+def _is_remark(cell: str, neighbour: str) -> bool:
+    """Beside another name, "Total power" names a series."""
+    return bool(_WORD.fullmatch(cell) if neighbour else _WORD.search(cell[:80]))
 
 
 def _is_longer(outer: _Span, inner: _Span) -> bool:
