@@ -136,15 +136,24 @@ class Affixes(NamedTuple):
             others = others._replace(implied=self.implied)
         return others.around(self.inside(name))
 
-    def with_prefix(self, prefix: str, index: int = 0) -> "Affixes":
+    def with_prefix(self, prefix: str) -> "Affixes":
         """Returns these with one more text before the name."""
-        return self._replace(before=(*self.before[:index], prefix, *self.before[index:]))
+        return self._replace(before=(prefix, *self.before))
 
     def __str__(self) -> str:
         return self.around("*")
 
 
+class Origin(NamedTuple):
+    """A series' table: its name in a package under --combine apart, its sheet and its headers."""
+
+    label: str = ""
+    sheet: str = ""
+    headers: frozenset[str] = frozenset()
+
+
 NO_AFFIXES: Final = Affixes()
+_NO_ORIGIN: Final = Origin()
 
 
 @dataclass(slots=True)
@@ -167,6 +176,7 @@ class SampleRun:
         sensor: The header and the name of each column that names one sensor in all rows. The
             header is empty for a serial number in a title.
         column: What --unit calls the series, if it has a unit.
+        origin: Its table.
         affixes: The part of `series` that keeps sensors apart.
         former_affixes: Those with which an earlier import may have recorded the series.
         fuller_names: The names that it would have beside other sensors, with their affixes.
@@ -183,6 +193,7 @@ class SampleRun:
     texts: Sequence[str] = field(default=(), compare=False)
     sensor: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     column: str = field(default="", compare=False)
+    origin: Origin = field(default=_NO_ORIGIN, compare=False)
     affixes: Affixes = field(default=NO_AFFIXES, compare=False)
     former_affixes: tuple[Affixes, ...] = field(default=(), compare=False)
     fuller_names: tuple[tuple[str, Affixes], ...] = field(default=(), compare=False)

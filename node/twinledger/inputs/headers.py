@@ -167,8 +167,8 @@ def beyond_name(name: str, unit: str) -> str:
     return "" if is_mere_word(unit) and _readings(unit) <= _readings(unit_in(name)) else unit
 
 
-def _readings(unit: str) -> set[str | None]:
-    return {*map(read_unit, unit.split(OR))}
+def _readings(unit: str) -> set[str]:
+    return {read_unit(it) or bare_symbol(it) for it in unit.split(OR)}
 
 
 def may_be_unit(cell: str) -> bool:

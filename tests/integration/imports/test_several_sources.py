@@ -242,3 +242,51 @@ def test_a_day_in_each_row_keeps_its_series_when_a_second_building_appears(site)
     first = site.run(options := {"zone": "UTC"}, a=rows[:2])
     kept = site.plan(options, a=rows).answers[0].added_to(options)
     assert site.run(kept) == first | {"west": [7] * 24}
+
+
+@pytest.mark.parametrize("is_loose", [False, True])
+@pytest.mark.parametrize(
+    ("options", "first", "then"),
+    [
+        (APART, OLD, GROWN),
+        (APART, ["Serial number: 10024", *OLD], ["Serial number: 10024", *GROWN]),
+        (SHEETS, {"Raw": OLD}, {"Raw": GROWN}),
+    ],
+)
+def test_a_table_is_known_by_its_serial_number_file_and_sheet(site, options, first, then, is_loose):
+    (name,) = site.run(options, a=first)
+    write(site.folder, a=then)
+    site.folder = next(site.folder.iterdir()) if is_loose else site.folder
+    assert site.run(site.plan({}).answers[0].options) == {name: [1, 2, 3]}
+
+
+@pytest.mark.parametrize(
+    ("options", "content", "end"), [({}, OLD, "Temp"), ({"sheet": "raw"}, {"Raw": OLD}, "Raw Temp")]
+)
+def test_loose_files_are_kept_apart_on_request(site, tmp_path, options, content, end):
+    write(tmp_path, a=content, b=content)
+    for path in tmp_path.iterdir():
+        site.folder = path
+        series = site.run(APART | options)
+    assert series.keys() == {f"a {end}", f"b {end}"}
+
+
+def test_an_empty_column_that_is_named_after_its_file_stops_nothing(site):
+    header = "time,temp,boiler temp"
+    site.run({}, boiler=log("1,5", header=header))
+    assert site.run({}, boiler=log("2,", header=header, first=1))["temp"] == [1, 2]
+
+
+def test_no_advice_hides_a_shared_part_or_forgets_a_file(command, file):
+    names = file("Part,Qty", "Nut,8", "Pin,4", "Pin,4"), file("Part,Qty", "Nut,8", name="b.csv")
+    assert (
+        "data.csv b.csv --id Part --sum none"
+        in command("import", *names, "--id", "Part", "-y").stderr
+    )
+    assert "counts 'Nut' too" in command("import", ".", "--id", "Part", "-y").stderr
+
+
+def test_loose_files_of_one_name_and_period_cannot_be_kept_apart(ledger, file):
+    Path("other").mkdir()
+    with refused(Code.BAD_REQUEST, "would mix 'data.csv' and 'other/data.csv'"):
+        ledger.imports.plan(file(*OLD), file(*OTHER, name="other/data.csv"), twin="both", **APART)

@@ -17,8 +17,8 @@ from twinledger.exchange.questions import (
     ambiguity,
 )
 from twinledger.exchange.tables.asking.inquiries import Reader, Trial, inquire, try_reading
-from twinledger.exchange.tables.asking.source_checks import is_between_tables
 from twinledger.exchange.tables.mapping import Options, TableMapping
+from twinledger.exchange.tables.source_checks import is_between_tables
 from twinledger.ledger.untrusted import first_few, printable
 
 

@@ -29,8 +29,8 @@ from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.asking.inquiries import Reader, offered, try_reading
 from twinledger.exchange.tables.asking.sensor_names import SensorNames
 from twinledger.exchange.tables.asking.shared_parts import SharedParts
-from twinledger.exchange.tables.asking.source_checks import CheckedSource, is_between_tables
-from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options
+from twinledger.exchange.tables.mapping import Options, TableMapping
+from twinledger.exchange.tables.source_checks import CheckedSource, is_between_tables
 from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import first_few, printable
@@ -123,7 +123,8 @@ def _fits(answer: FileAnswer, files: Sequence[str], options: Options) -> bool:
     """Returns whether all files of a command can be read with an answer."""
     if "gap" in answer.options and files[1:]:  # in another file, the same word may be a value
         return False
-    if can_read_again(files) and answer.options.keys() & TABLE_OPTIONS - {"gap", "label"}:
+    of_tables = TableMapping.among(answer.options).without_sensor_renames().given()
+    if can_read_again(files) and of_tables.keys() - {"gap", "label"}:
         try:
             for each in files:
                 try_reading(reader_of(each), answer.added_to(options))

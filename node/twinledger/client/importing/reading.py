@@ -9,12 +9,12 @@ from twinledger.client.importing.staging import Staging
 from twinledger.exchange.questions import ambiguity
 from twinledger.exchange.records import Record
 from twinledger.exchange.sources import OpenSource, opened_source
-from twinledger.exchange.tables.affixes import SensorRenames
 from twinledger.exchange.tables.asking.inquiries import inquire
 from twinledger.exchange.tables.asking.sensor_names import SensorNames
 from twinledger.exchange.tables.asking.shared_parts import SharedParts
-from twinledger.exchange.tables.asking.source_checks import CheckedSource
 from twinledger.exchange.tables.mapping import Options, SourceWithOptions, TableMapping
+from twinledger.exchange.tables.sensor_renames import SensorRenames
+from twinledger.exchange.tables.source_checks import CheckedSource
 from twinledger.ledger.errors import Code, LedgerError
 
 

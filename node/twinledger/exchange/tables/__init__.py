@@ -6,7 +6,8 @@ the file does not decide becomes a question.
 
 Read in this order: ``mapping`` (the options), ``reading`` (the entry points), ``table`` (what all
 formats become), ``text``, ``workbooks`` and ``parquet`` (the formats), ``members`` with
-``relevance`` (packages), ``combining`` (several tables or sheets at once), ``affixes``,
+``relevance`` (packages), ``combining`` (several tables or sheets at once), ``source_checks``
+with ``sensor_renames`` (all sources of an import),
 ``headings`` (where the data begins and ends), ``columns``, then
 ``samples``, ``registers`` with ``quantities``, and ``exported`` (the records), ``row_counts``,
 ``times`` with ``time_headers``, ``values`` with ``surveys`` and ``cells``, and ``asking``.

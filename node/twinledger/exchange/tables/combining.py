@@ -1,13 +1,13 @@
 """Reads the tables of a package or the sheets of a workbook, and keeps their sensors apart."""
 
 import re
-from collections.abc import Generator, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from pathlib import PurePath
 from typing import Final, Literal
 
 from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
-from twinledger.exchange.records import Gaps, Note, Record, SampleRun
+from twinledger.exchange.records import Note, Record, SampleRun
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.asking.siblings import only_answers, read_beside_others
 from twinledger.exchange.tables.mapping import TableMapping
@@ -43,20 +43,18 @@ class Combination:
 
     def records(self, combine: str | None) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
-        if combine not in (None, "apart", "join"):
-            detail = f"--combine takes apart or join, not {quoted(combine)}"
-            raise LedgerError(Code.BAD_REQUEST, detail)
-        if (count := len(self._readers)) > 1:
-            names = listed(map(argument, self._readers))
-            yield Note(f"{self._name}: {count:,} {self._kind}s: {names}")
+        yield from self._introduction(combine)
         spans: dict[tuple[str, str], dict[str, tuple[int, int]]] = {}
         is_apart = combine == "apart"
         may_mix = is_apart or (not combine and (self._mapping.twin or self._kind == "sheet"))
         for table in self._readers:
-            prefix = (yield from self._prefix(table)) if is_apart and table else ""
+            label = None
             for record in self._read(table):
+                if isinstance(record, SampleRun) and self._kind == "table":
+                    label = self._label(table, record) if label is None else label
+                    record.origin = record.origin._replace(label=label)
                 if isinstance(record, SampleRun) and record.times_us and may_mix:
-                    if prefix:
+                    if is_apart and (prefix := table if label is None else label):
                         record.add_prefix(f"{prefix} ")
                     if not (is_apart and "" in dict(record.sensor)):  # a serial number decides
                         by_table = spans.setdefault((record.twin, record.series), {})
@@ -68,19 +66,19 @@ class Combination:
         for (_, series), by_table in spans.items():
             self._check_one_sensor(series, by_table, is_apart=is_apart)
 
-    def _prefix(self, table: str) -> Generator[Record, None, str]:
+    def _introduction(self, combine: str | None) -> Iterator[Note]:
+        if combine not in (None, "apart", "join"):
+            detail = f"--combine takes apart or join, not {quoted(combine)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if (count := len(self._readers)) > 1:
+            names = listed(map(argument, self._readers))
+            yield Note(f"{self._name}: {count:,} {self._kind}s: {names}")
+
+    def _label(self, table: str, first: SampleRun) -> str:
         """Returns a table's name for --combine apart. No other table and no time changes it."""
-        if self._kind == "sheet":
-            return table
-        has_serial = True
-        for record in self._read(table):
-            if isinstance(record, SampleRun):
-                has_serial = "" in dict(record.sensor)
-                break
-            yield Gaps(0)  # the caller may have been cancelled
         package = PurePath(self._name).name  # packing a folder puts its name before each file's
         table = re.sub(f"^(({re.escape(package)}|{re.escape(_stem(package))})/)+", "", table)
-        return table_label(table, has_serial=has_serial)
+        return table_label(table, has_serial="" in dict(first.sensor))
 
     def _check_one_sensor(
         self, series: str, by_table: Mapping[str, tuple[int, int]], *, is_apart: bool

@@ -168,7 +168,8 @@ class TableMapping:
         Renames of sensors alone are added, or the columns would lose their saved names.
         """
         if not other.without_sensor_renames().rename:
-            other = replace(other, rename=(*dict.fromkeys(self.rename + other.rename),))
+            earlier = (it for it in self.rename if it not in other.rename)
+            other = replace(other, rename=(*earlier, *other.rename))
         return replace(self, **other.given())
 
     def sensor_renames(self) -> dict[str, Affixes]:

@@ -80,6 +80,7 @@ class Table:
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
         has_added_column: Whether its last column holds times that are no cells of the file.
+        sheet: Its name in its workbook.
         below_header: All rows of its heading below the names, such as units and types.
         group_units: By column, the units that may stand once for it and its neighbours.
         group_titles: The titles whose units `group_units` has shared out.
@@ -97,6 +98,7 @@ class Table:
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
     has_added_column: bool = False
+    sheet: str = ""
     below_header: Sequence[Sequence[Any]] = ()
     group_units: dict[int, str] = field(default_factory=dict)
     group_titles: set[str] = field(default_factory=set)

@@ -178,3 +178,17 @@ def test_between_centred_labels_either_unit_may_be_meant():
     records = read_source(io.BytesIO(text.encode()), TableMapping(twin="t"))
     both = [it.series for it in records if isinstance(it, SampleRun) and " or " in it.unit]
     assert both == ["a1", "a3", "b1", "b3"]
+
+
+@pytest.mark.parametrize("parts", ["first", "join"])
+def test_a_footer_between_two_parts_counts_for_the_earlier_one(parts):
+    part = "time,dry\n2026-03-0{0}T08:00Z,1\n2026-03-0{0}T09:00Z,2\nAll temperatures in {1}\n"
+    text = part.format(1, "°F") + part.format(2, "°C")
+    records = read_source(io.BytesIO(text.encode()), TableMapping(twin="t", parts=parts))
+    assert "°F" in next(it.unit for it in records if isinstance(it, SampleRun))
+
+
+def test_a_unit_of_a_trade_after_a_slash_survives_a_rename():
+    source = io.BytesIO(b"time,steam/psig\n2026-03-01T08:00Z,2\n")
+    records = read_source(source, TableMapping(twin="t", rename=("steam/psig=steam",)))
+    assert "psig" in next(it.unit for it in records if isinstance(it, SampleRun))

@@ -4,7 +4,7 @@ They may be lists of different assemblies, or a list and its copy or summary. So
 added up only within a table.
 """
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
 from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
@@ -42,7 +42,7 @@ class SharedParts:
         except FileAmbiguous as error:
             if not shared or mapping.sum:
                 raise
-            both = ambiguity([*error.questions, *shared])
+            both = ambiguity(_with_shared(error.questions, shared[0]))
             both.first_rows = error.first_rows
             raise both from None
         if shared and mapping.sum:
@@ -74,3 +74,10 @@ class SharedParts:
                 )
                 advice = f"{_JOIN}, or count them once with --sum none"
                 yield FileQuestion.of(Position(table), problem, advice, [ONCE])
+
+
+def _with_shared(own: Sequence[FileQuestion], shared: FileQuestion) -> list[FileQuestion]:
+    """Makes one question of a shared part and of repeats in a table, which cannot add up now."""
+    repeats = [it.problem for it in own if it.options == ("sum",)]
+    others = [it for it in own if it.options != ("sum",)]
+    return [*others, shared._replace(text="; ".join([*repeats, shared.text]))]

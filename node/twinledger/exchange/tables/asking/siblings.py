@@ -41,7 +41,7 @@ def read_beside_others(
             each._replace(answers=tuple(it for it in each.answers if repr(it.options) in common))
             for each in questions
             if all(repr(it.options) in common for it in offered(each))
-        ]
+        ] or [it for it in questions if it.options == ("sum",) and _all_take(it, readers, mapping)]
         asked = ambiguity(shared or [_in_groups(questions[0], [*groups.values()], kind)])
         asked.first_rows = error.first_rows
         raise asked from None
@@ -54,6 +54,17 @@ def only_answers(kind: str, groups: Iterable[list[str]]) -> list[FileAnswer]:
     else:
         answers = (FileAnswer(f"only {listed(it)} for now", {kind: it}) for it in groups)
     return [*islice(answers, _GROUPS_MAX)]
+
+
+def _all_take(question: FileQuestion, readers: Mapping[str, Reader], mapping: TableMapping) -> bool:
+    """--sum changes no table without repeats, and separate imports would hide a shared part."""
+    answered = TableMapping.of(question.answers[0].added_to(mapping.given()))
+    for read in readers.values():
+        try:
+            next(iter(read(answered)), None)
+        except LedgerError:
+            return False
+    return True
 
 
 def _asked(read: Reader, mapping: TableMapping) -> frozenset[str]:

@@ -13,6 +13,7 @@ from typing import IO, Final
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.tables.columns import column_in
 from twinledger.exchange.tables.headings.body import Body, HeadedTable, headed_table, rows_of
+from twinledger.exchange.tables.headings.column_groups import footer_in, group_units
 from twinledger.exchange.tables.headings.header import find_heading
 from twinledger.exchange.tables.headings.heading import Heading, essence
 from twinledger.exchange.tables.headings.shapes import Shape
@@ -56,9 +57,15 @@ def read_parts(
     for number in range(1, PARTS_MAX + 1):
         body = Body(heading)
         with tempfile.TemporaryFile(prefix="twinledger-import-") as spool:
-            _fill(spool, body, rows, len(heading.header))
+            footer = _fill(spool, body, rows, len(heading.header))
+            # Where the first part has no title, the lines between two parts end the earlier one.
+            footer += (it.row for it in body.next_part if not (table.titles or it.filled[1:]))
             part = table if number == 1 else _table(table, heading)
-            part = replace(part, blocks=partial(_spooled, spool))
+            texts = [*footer_in(footer, heading), *footer_in(table.tail, heading)]
+            units = group_units(heading, texts)[0]
+            part = replace(
+                part, blocks=partial(_spooled, spool), group_units=units, sheet=table.sheet
+            )
             is_alone = number == 1 and not body.next_part
             if not is_alone and number <= _NOTED_MAX:
                 titles = f", below {quoted(' '.join(part.titles))}" if part.titles else ""
@@ -155,10 +162,12 @@ class _Options:
         return True
 
 
-def _fill(spool: IO[bytes], body: Body, rows: _Rows, width: int) -> None:
+def _fill(spool: IO[bytes], body: Body, rows: _Rows, width: int) -> list[Row]:
+    """Writes a part, and returns the remarks below it."""
     while not body.next_part and (row := next(rows, None)):
         _write(spool, body.sort(chain([row], islice(rows, BLOCK_CELLS // width))))
-    _write(spool, body.end())
+    _write(spool, end := body.end())
+    return [row for row, _ in end.remarks]
 
 
 def _write(spool: IO[bytes], block: Block) -> None:

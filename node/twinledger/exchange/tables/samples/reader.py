@@ -16,6 +16,7 @@ from twinledger.exchange.records import (
     Item,
     Loss,
     Note,
+    Origin,
     Record,
     SampleRun,
     Tally,
@@ -86,6 +87,7 @@ class SampleReader:
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
         self._doubts = doubts = Doubts(table.name)
+        self._origin = Origin("", table.sheet, frozenset(table.header))
         table, first, mapping = reshaped(table, mapping, doubts, one_series)
         if one_series is not None and isinstance(table, LongTable):
             detail = f"{table.name} has many samples in each row; only an import reads such a table"
@@ -299,7 +301,9 @@ class SampleReader:
         for beside, count in counts or [("", len(values))] if values else ():
             part = slice(start, start := start + count)
             samples = times_us[part], values[part], lines[part]
-            run = SampleRun(self._table.name, *names, *samples, texts=texts[part])
+            run = SampleRun(
+                self._table.name, *names, *samples, texts=texts[part], origin=self._origin
+            )
             is_renamed = self._tags is not None or key.series in self.layout.new_names
             run.affixes = NO_AFFIXES if is_renamed else self._affixes.get(key.series, NO_AFFIXES)
             yield self._types.with_unit(run, key, beside, self._values)

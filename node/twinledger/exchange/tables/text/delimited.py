@@ -193,7 +193,10 @@ class _Text:
         lines = text.splitlines(keepends=True)[1:]
         if self.separator == _SPACES:
             return [(0, cells_in(each)) for each in lines]
-        rows = csv.reader(lines, delimiter=self.separator, skipinitialspace=True)
+        # Each line is read alone, since the first may begin within quotes.
+        rows = (
+            next(csv.reader([it], delimiter=self.separator, skipinitialspace=True)) for it in lines
+        )
         return [(0, [*map(self.unwrap, each)]) for each in rows]
 
     def has_last_line_end(self) -> bool:

@@ -201,7 +201,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         f"sheet {argument(sheet)}"
     ] * is_alone
     table = headed_table(heading, name, blocks, remarks, [*rows(part.rows - TAIL_ROWS)])
-    table.is_encoding_assumed = part.is_encoding_assumed
+    table.sheet, table.is_encoding_assumed = sheet, part.is_encoding_assumed
     if is_alone and (others := [each for each in book.filled if each != sheet]):
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from twinledger.exchange.questions import FileQuestion
 from twinledger.exchange.records import Record
-from twinledger.exchange.tables.affixes import SensorRenames
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.asking.sensor_names import ONE_SENSOR, SensorNames
 from twinledger.exchange.tables.asking.shared_parts import ONCE, SharedParts
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.sensor_renames import SensorRenames
 
 
 class CheckedSource:

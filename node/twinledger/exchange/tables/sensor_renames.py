@@ -8,18 +8,19 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import compress, islice, pairwise, product
 from pathlib import PurePath
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.exchange.records import NO_AFFIXES, Affixes, Note, Record, SampleRun
+from twinledger.exchange.records import NO_AFFIXES, Affixes, Note, Origin, Record, SampleRun
 from twinledger.exchange.tables.asking.inquiries import Reader
 from twinledger.exchange.tables.combining import table_label
-from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.sensors import VALUE
 from twinledger.exchange.tables.table import quoted
 from twinledger.exchange.tables.time_headers import words
 from twinledger.ledger.errors import Code, LedgerError
 
 _FORMS_MAX: Final = 32
+_Sensor: TypeAlias = tuple[tuple[str, str], ...]
 
 
 class _Names(NamedTuple):
@@ -35,7 +36,7 @@ class _Names(NamedTuple):
 class _Span(NamedTuple):
     first_us: int
     last_us: int
-    pattern: str
+    owner: str
 
 
 class SensorRenames:
@@ -52,13 +53,15 @@ class SensorRenames:
         names_of = lru_cache(65_536)(_Namer(path, mapping).names)
         for run in read(mapping.without_sensor_renames()):
             if type(run) is SampleRun and not run.is_from_ledger:
-                names = names_of(run.file, run.series, run.affixes, run.sensor)
+                names = names_of(run.file, run.series, run.affixes, run.sensor, run.origin)
                 run.series, run.affixes, run.former_affixes, run.fuller_names, pattern = names
-                if rules and run.times_us:
-                    self._is_used[pattern] = True
+                self._is_used[pattern] = True
+                is_by_file = mapping.combine == "apart" and "" not in dict(run.sensor)
+                if (rules or is_by_file) and run.times_us:
+                    owner = pattern or path * is_by_file
                     spans = self._spans.setdefault((run.twin, run.series), {})
-                    times_us = [*run.times_us, *spans.get(pattern, ())[:2]]
-                    spans[pattern] = _Span(min(times_us), max(times_us), pattern)
+                    times_us = [*run.times_us, *spans.get(owner, ())[:2]]
+                    spans[owner] = _Span(min(times_us), max(times_us), owner)
             yield run
 
     def end(self) -> Iterator[Note]:
@@ -66,8 +69,11 @@ class SensorRenames:
         for (_, series), spans in self._spans.items():
             for earlier, later in pairwise(sorted(spans.values())):
                 if later.first_us < earlier.last_us or "" in spans:
-                    both = " and ".join(quoted(it.pattern or series) for it in (earlier, later))
-                    detail = f"--rename would mix {both} in the series {quoted(series)}"
+                    both = " and ".join(quoted(it.owner or series) for it in (earlier, later))
+                    detail = (
+                        f"the import would mix {both} in the series {quoted(series)}: give them"
+                        " different names, or import each on its own if they are of one sensor"
+                    )
                     raise LedgerError(Code.BAD_REQUEST, detail)
         for pattern in (key for key, is_used in self._is_used.items() if not is_used):
             yield Note(f"there are no series to rename that are called {quoted(pattern)}")
@@ -80,36 +86,43 @@ class _Namer:
         self._path, self._mapping, self._rules = path, mapping, mapping.sensor_renames()
         self._taken = {*map(str, self._rules.values())}
         self._former = lru_cache(4096)(self._shorter)
-        self._label = lru_cache(table_label)
+        self._by_table = lru_cache(4096)(self._with_table)
 
     def names(
-        self, file: str, series: str, affixes: Affixes, sensor: tuple[tuple[str, str], ...]
+        self, file: str, series: str, affixes: Affixes, sensor: _Sensor, origin: Origin
     ) -> _Names:
         """A sensor that comes alone gets the names that the renames give it beside the others."""
-        bare, is_joined = affixes.inside(series), self._mapping.combine == "join"
-        by_sensor = [] if is_joined else _with_sensor(affixes, bare, sensor)
-        by_table = [] if is_joined else self._with_table(affixes, file, sensor)
-        for form in (*by_sensor, *by_table, affixes) if self._rules else ():
+        bare, combine = affixes.inside(series), self._mapping.combine
+        own, by_table = self._by_table(file, affixes, sensor, origin)
+        forms = [it for each in by_table for it in (*_with_sensor(each, bare, sensor), each)]
+        forms = [own] if combine == "join" else forms
+        for form in forms if self._rules else ():
             if new := self._rules.get(str(form)):
                 return _Names(form.exchanged(form.around(bare), new), form, pattern=str(form))
-        fuller = tuple((it.around(bare), it) for it in (*by_sensor, *by_table))
-        if self._rules and str(affixes) in self._taken:
-            affixes = (*(by_table if self._mapping.combine else ()), *by_sensor, affixes)[0]
-        return _Names(affixes.around(bare), affixes, self._former(affixes), fuller)
+        if self._rules and str(own) in self._taken and combine != "join":
+            own = (*_with_sensor(own, bare, sensor), by_table[0] if combine else own)[0]
+        named = ((it.around(bare), it) for it in forms if it not in (own, affixes))
+        fuller = tuple(it for it in named if it[0] not in origin.headers)
+        return _Names(own.around(bare), own, self._former(own), fuller)
 
     def _with_table(
-        self, affixes: Affixes, file: str, sensor: tuple[tuple[str, str], ...]
-    ) -> list[Affixes]:
-        """Returns the affixes as under --sheet '*', and as in a folder."""
-        has_serial = "" in dict(sensor)
-        start = int(has_serial and bool(self._mapping.combine))
-        is_alone = self._path and (file == self._path or file.startswith(f"{self._path}, sheet "))
-        forms = []
-        if (sheet := self._mapping.sheet) not in (None, ALL_SHEETS):
-            forms.append(affixes.with_prefix(f"{sheet} ", start + (not is_alone)))
-        if is_alone and (label := self._label(PurePath(self._path).name, has_serial=has_serial)):
-            forms += [it.with_prefix(f"{label} ", start) for it in (*forms, affixes)]
-        return forms
+        self, file: str, affixes: Affixes, sensor: _Sensor, origin: Origin
+    ) -> tuple[Affixes, list[Affixes]]:
+        """Returns the affixes to use, and all with serial number, file or sheet, fullest first."""
+        serial, label = dict(sensor).get("", ""), origin.label
+        is_loose = file == self._path or file.startswith(f"{self._path}, sheet ")
+        if is_loose and file != "<stdin>":
+            label = table_label(PurePath(self._path).name, has_serial=bool(serial))
+        texts = [it and it + end for it, end in ((serial, "/"), (label, " "), (origin.sheet, " "))]
+        rest, choices = affixes.before, list[tuple[str, ...]]()
+        for text in texts:
+            is_there = rest[:1] == (text,)
+            choices.append((text,) if is_there or not text else (text, ""))
+            rest = rest[is_there:]
+        forms = [affixes._replace(before=(*filter(None, it), *rest)) for it in product(*choices)]
+        if self._mapping.combine == "apart" and is_loose and label and rest == affixes.before:
+            return forms[0] if self._mapping.sheet else affixes.with_prefix(texts[1]), forms
+        return affixes, forms
 
     def _shorter(self, affixes: Affixes) -> tuple[Affixes, ...]:
         """Returns the affixes without some of their texts, and what the renames make of these."""
@@ -120,10 +133,10 @@ class _Namer:
         return tuple({str(it): it for it in forms if str(it) != str(affixes)}.values())
 
 
-def _with_sensor(affixes: Affixes, bare: str, sensor: tuple[tuple[str, str], ...]) -> list[Affixes]:
+def _with_sensor(affixes: Affixes, bare: str, sensor: _Sensor) -> list[Affixes]:
     """Returns the affixes with all names of a table's only sensor, and with each of them."""
     cells = [f"{name}/" for header, name in sensor[:_FORMS_MAX] if header]
-    forms = [
+    return [
         affixes._replace(
             before=(*affixes.before, *each),
             groups=affixes.groups + len(each),
@@ -132,5 +145,3 @@ def _with_sensor(affixes: Affixes, bare: str, sensor: tuple[tuple[str, str], ...
         for each in (cells, *([it] for it in cells if cells[1:]))
         if each
     ]
-    serials = (f"{name}/" for header, name in sensor if not header)
-    return forms + [affixes.with_prefix(it) for it in serials if it not in affixes.before]
