@@ -579,10 +579,10 @@ def plan_of(ana, file, *lines):
     ana.press("Show the plan")
 
 
-def after_one_reading(ana, tmp_path):
+def after_first_import(ana, tmp_path, *earlier):
     pump = ana.twin(model="")
     ana.open("/import")
-    plan_of(ana, tmp_path / "first.csv", "Time,Sensor,Temp", "2026-03-14T08:00Z,oak,10.5")
+    plan_of(ana, tmp_path / "first.csv", "Time,Sensor,Temp", *earlier, "2026-03-14T08:00Z,oak,10.5")
     ana.page.locator(".inquiry").get_by_label("Twin", exact=True).fill(pump)
     ana.press("Show the plan")
     ana.page.get_by_role("button", name="Record").click()
@@ -592,8 +592,8 @@ def after_one_reading(ana, tmp_path):
 
 @full
 def test_a_choice_below_the_plan_settles_a_second_sensor_for_that_file_alone(ana, tmp_path):
-    pump = after_one_reading(ana, tmp_path)
-    rows = "08:00Z,oak,10.5", "09:00Z,oak,11.5", "09:00Z,ash,30.5"
+    pump = after_first_import(ana, tmp_path, "2026-03-14T07:00Z,oak,9.5")
+    rows = "07:00Z,oak,9.5", "08:00Z,oak,10.5", "09:00Z,oak,11.5", "09:00Z,ash,30.5"
     lines = "Time,Sensor,Temp", *(f"2026-03-14T{it}" for it in rows)
     ana.page.get_by_text("More options").click()
     ana.field("Columns that name sensors, one a line").fill("Sensor")
@@ -611,12 +611,12 @@ def test_a_choice_below_the_plan_settles_a_second_sensor_for_that_file_alone(ana
     assert "oak/*=*" in saved.value.path().read_text()
     ana.press("Record 2 samples")
     expect(ana.page.locator("main")).to_contain_text("Recorded")
-    assert [value for _, value in ana.twins__samples(pump, "Temp")] == [10.5, 11.5]
+    assert [value for _, value in ana.twins__samples(pump, "Temp")] == [9.5, 10.5, 11.5]
 
 
 @full
 def test_a_choice_about_a_conflict_holds_for_one_twin_and_may_take_a_reason(ana, tmp_path):
-    pump = after_one_reading(ana, tmp_path)
+    pump = after_first_import(ana, tmp_path)
     plan_of(ana, tmp_path / "a.csv", "Time,Temp", "2026-03-14T08:00Z,12.5")
     ana.page.get_by_role("radio").first.check()
     ana.press("Update the plan")
