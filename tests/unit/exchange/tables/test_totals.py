@@ -109,3 +109,11 @@ def test_one_of_many_columns_that_adds_up_once_makes_no_total(values):
 def test_a_spanning_period_may_have_a_longer_remark(values):
     rows = period(0, 1, "1,"), period(1, 2, "2,"), period(0, 2, "3,Total for day")
     assert skipping(values, "Start,End,kWh,Note", *rows) == [1, 2]
+
+
+def test_a_remark_beyond_the_examined_ones_is_refused_and_not_recorded(values, monkeypatch):
+    lines = "time,remark,kWh", *day(14), "2026-03-14 23:59,Total for day,10", *day(15)
+    monkeypatch.setattr("twinledger.exchange.tables.samples.totals._SUMS_MAX", 6)
+    assert values(*lines, "2026-03-15 23:59,Total for day,10", totals="skip") == [1, 2, 3, 4] * 2
+    with refused(Code.FILE_TOO_LARGE, "too many rows that may be totals"):
+        values(*lines, "2026-03-15 23:59,Total for year,20", totals="skip")

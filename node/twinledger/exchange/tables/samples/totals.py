@@ -32,8 +32,7 @@ _WORD: Final = lazy_pattern(
 )
 _GAP: Final = lazy_pattern(r"-99+([.,][09]+)?")
 _DIGITS: Final = lazy_pattern(r"\d+")
-_CELLS_EXAMINED: Final = 1_000_000
-_HINTS_EXAMINED: Final = 5_000
+_SUMS_MAX: Final = 500_000
 _COLUMNS_EXAMINED: Final = 50
 _ROWS_AT_ONCE: Final = 5_000
 _RUNS_EXAMINED: Final = 100
@@ -146,7 +145,10 @@ class _Marks:
         """Returns the lines of a block's totals."""
         lines = self._marked_lines(block)
         hints = self._hints(block, lines)
-        return lines.union(line for line, it in hints.items() if it in self._proven_hints)
+        if any(it not in self._verdicts for it in hints.values()):
+            detail = f"{self._table.name} has too many rows that may be totals"
+            raise LedgerError(Code.FILE_TOO_LARGE, f"{detail}; split it, or add --totals keep")
+        return lines.union(line for line, it in hints.items() if self._verdicts[it])
 
     def _with_word(self, cells: Sequence[Any]) -> set[str]:
         return {
@@ -178,12 +180,12 @@ class _Marks:
                 yield hints.get(line), line * (line in hints or line in marked), cells
 
     @cached_property
-    def _proven_hints(self) -> set[_Hint]:
-        """The hints of which enough rows add up those above them, or those below them."""
-        rows = islice(self._hinted_rows(), _CELLS_EXAMINED // len(self._first.columns))
+    def _verdicts(self) -> dict[_Hint | None, bool]:
+        """For each examined hint, whether enough of its rows add up those above or below them."""
+        groups = groupby(self._hinted_rows(), lambda it: it[:2])
         runs = [
             (hint, bool(line), self._sums(it[2] for it in run))
-            for (hint, line), run in islice(groupby(rows, lambda it: it[:2]), _HINTS_EXAMINED)
+            for (hint, line), run in islice(groups, _SUMS_MAX // (len(self._values) + 1))
         ]
         counts = Counter(hint for hint, _, _ in runs)
         proofs = Counter(
@@ -194,7 +196,7 @@ class _Marks:
         )
         # Among many columns, one adds up by chance.
         width = len(self._values) - len(self._labels)
-        return {hint for hint, columns in proofs.items() if 4 * columns * counts[hint] >= width}
+        return {it: it in proofs and 4 * proofs[it] * counts[it] >= width for it in counts}
 
     def _adding_up(
         self, runs: list[tuple[_Hint | None, bool, dict[int, _Sum]]], column: int
