@@ -145,11 +145,15 @@ class Affixes(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """A series' table: its name in a package under --combine apart, its sheet and its headers."""
+    """A series' table: its name in a package under --combine apart, its sheet and its headers.
+
+    `names_sensor` says that a column names its only sensor, and no option chooses the series.
+    """
 
     label: str = ""
     sheet: str = ""
     headers: frozenset[str] = frozenset()
+    names_sensor: bool = False
 
 
 NO_AFFIXES: Final = Affixes()
@@ -180,6 +184,7 @@ class SampleRun:
         affixes: The part of `series` that keeps sensors apart.
         former_affixes: Those with which an earlier import may have recorded the series.
         fuller_names: The names that it would have beside other sensors, with their affixes.
+        sensor_affixes: Those with its sensor, if its name does not show whose series it is.
     """
 
     file: str
@@ -197,6 +202,7 @@ class SampleRun:
     affixes: Affixes = field(default=NO_AFFIXES, compare=False)
     former_affixes: tuple[Affixes, ...] = field(default=(), compare=False)
     fuller_names: tuple[tuple[str, Affixes], ...] = field(default=(), compare=False)
+    sensor_affixes: Affixes | None = field(default=None, compare=False)
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""

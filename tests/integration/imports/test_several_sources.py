@@ -290,3 +290,16 @@ def test_loose_files_of_one_name_and_period_cannot_be_kept_apart(ledger, file):
     Path("other").mkdir()
     with refused(Code.BAD_REQUEST, "would mix 'data.csv' and 'other/data.csv'"):
         ledger.imports.plan(file(*OLD), file(*OTHER, name="other/data.csv"), twin="both", **APART)
+
+
+@pytest.mark.parametrize(("first", "second"), [("oak", "ash"), (1001, 1002)])
+def test_a_named_sensor_continues_a_plain_series_only_with_evidence_or_on_request(
+    site, first, second
+):
+    site.run({}, a=named(first, 1, 2))
+    site.run({}, a=named(first, 1, 2, 3))
+    later = log(f"{second},7", f"{second},8", header="time,sensor,Temp", first=9)
+    apart, same = site.plan({}, a=later).answers[:2]
+    assert not any(site.plan(it).refusals for it in (same.options, {"column": "Temp"}))
+    series = site.run(apart.options)
+    assert (series["Temp"], series[f"{second}/Temp"]) == ([1, 2, 3], [7, 8])

@@ -34,6 +34,9 @@ _RENAMED: Final = advising("the ledger has samples of this sensor under other na
 _UNCLEAR: Final = advising(
     "the ledger has equal samples under other names, perhaps of another sensor", "rename"
 )
+_UNKNOWN_SENSOR: Final = advising(
+    "the file names its sensor, and the ledger's series may be of another", "rename"
+)
 _HELD_SAMPLES_MAX: Final = 300_000
 
 
@@ -83,6 +86,24 @@ async def find_second_names(comparison: Comparison, recorded: RecordedHours) -> 
     matches = [it for own in sensors.values() if (it := await search.best_match(own))]
     for group in _by_period(matches):
         refusals |= _refusals(group, comparison)
+    return refusals | await _of_unknown_sensors(comparison, search, refusals)
+
+
+async def _of_unknown_sensors(
+    comparison: Comparison, search: "_Search", others: _Refusals
+) -> _Refusals:
+    """Refuses a named sensor that would continue series with which it has no time in common."""
+    sensors, refusals = defaultdict[tuple[str, str], list[StagedSeries]](list), _Refusals()
+    for key, series in comparison.staging.series.items():
+        if series.sensor_affixes and key in search.known and series.number not in others:
+            sensors[series.twin_id, str(series.sensor_affixes)].append(series)
+    for (_, form), own in sensors.items():
+        if not await search.has_common_times(own):
+            rule = f"{form}={own[0].affixes}"
+            comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [f"{form}={form}"])
+            comparison.remedies.offer(_UNKNOWN_SENSOR, "former_rename", [rule])
+            detail = f"if {own[0]} is of this sensor, add --rename {shells.quoted(rule)}"
+            refusals |= {each.number: (_UNKNOWN_SENSOR, detail) for each in own}
     return refusals
 
 
@@ -155,6 +176,13 @@ class _Search:
         """Returns the former affixes under which most series of a sensor agree, if any do."""
         matches = [it for each in own[0].former_affixes if (it := await self._match(own, each))]
         return max(matches, key=lambda it: sum(it.agreeing.values()), default=None)
+
+    async def has_common_times(self, own: list[StagedSeries]) -> bool:
+        """Returns whether a sample is in the ledger already, or conflicts with one there."""
+        for series in own:
+            if await self._likeness(series) is not _Likeness.UNKNOWN:
+                return True
+        return False
 
     def _key(self, series: StagedSeries, name: str) -> _Key:
         with suppress(LedgerError):  # no series has an invalid name

@@ -73,6 +73,7 @@ class StagedSeries:
     column: str = ""
     affixes: Affixes = NO_AFFIXES
     former_affixes: tuple[Affixes, ...] = ()
+    sensor_affixes: Affixes | None = None
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
 
@@ -262,7 +263,7 @@ class Staging:
             position = Position(run.file, run.lines[0])
             series = self.series[key] = StagedSeries(len(self.series), *key, position)
             series.name, series.affixes = run.series, run.affixes
-            series.former_affixes = run.former_affixes
+            series.former_affixes, series.sensor_affixes = run.former_affixes, run.sensor_affixes
         file = self._file_numbers.setdefault((run.file, run.unit), len(self.files))
         if file == len(self.files):
             self.files.append(run.file)

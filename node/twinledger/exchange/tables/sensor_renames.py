@@ -30,6 +30,7 @@ class _Names(NamedTuple):
     affixes: Affixes
     former: tuple[Affixes, ...] = ()
     fuller: tuple[tuple[str, Affixes], ...] = ()
+    with_sensor: Affixes | None = None
     pattern: str = ""
 
 
@@ -54,7 +55,8 @@ class SensorRenames:
         for run in read(mapping.without_sensor_renames()):
             if type(run) is SampleRun and not run.is_from_ledger:
                 names = names_of(run.file, run.series, run.affixes, run.sensor, run.origin)
-                run.series, run.affixes, run.former_affixes, run.fuller_names, pattern = names
+                run.series, run.affixes, run.former_affixes, run.fuller_names = names[:4]
+                run.sensor_affixes, pattern = names.with_sensor, names.pattern
                 self._is_used[pattern] = True
                 is_by_file = mapping.combine == "apart" and "" not in dict(run.sensor)
                 if (rules or is_by_file) and run.times_us:
@@ -103,7 +105,9 @@ class _Namer:
             own = (*_with_sensor(own, bare, sensor), by_table[0] if combine else own)[0]
         named = ((it.around(bare), it) for it in forms if it not in (own, affixes))
         fuller = tuple(it for it in named if it[0] not in origin.headers)
-        return _Names(own.around(bare), own, self._former(own), fuller)
+        is_open = origin.names_sensor and not combine and own == affixes
+        with_sensor = next(iter(_with_sensor(own, bare, sensor)), None) if is_open else None
+        return _Names(own.around(bare), own, self._former(own), fuller, with_sensor)
 
     def _with_table(
         self, file: str, affixes: Affixes, sensor: _Sensor, origin: Origin

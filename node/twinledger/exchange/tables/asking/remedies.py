@@ -19,8 +19,17 @@ _MARKS_MAX: Final = 6
 _VALUES_MAX: Final = 200
 _STRAY_SHARE: Final = 0.1
 """Fewer words than this among numbers are no reason to make texts of them all."""
-_EITHER_OR: Final = ("former_rename", "new_rename"), ("rename", "label"), ("unit", "model_unit")
-_OPTIONS: Final = {"former_rename": "rename", "new_rename": "rename", "model_unit": "unit"}
+_EITHER_OR: Final = (
+    ("own_rename", "former_rename", "new_rename"),
+    ("rename", "label"),
+    ("unit", "model_unit"),
+)
+_OPTIONS: Final = {
+    "own_rename": "rename",
+    "former_rename": "rename",
+    "new_rename": "rename",
+    "model_unit": "unit",
+}
 _LABELS: Final = {
     "gap": "a value is missing where it says {}",
     "text": "keep {} as texts, which have no totals",
@@ -30,6 +39,7 @@ _LABELS: Final = {
     "model_unit": "the values are in the model's unit already",
     "sum": "{} adds up",
     "rename": "use the model's names",
+    "own_rename": "it is another sensor, so give it series of its own",
     "former_rename": "the sensors are the same, so continue their series",
     "new_rename": "record all samples under the names that the plan shows",
     "label": "{} is a free label, and not the model",

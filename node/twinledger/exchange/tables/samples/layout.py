@@ -5,6 +5,7 @@ from typing import Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import advising
+from twinledger.exchange.tables.cells import Kind, kind_of
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.headings.shapes import (
     NUMBER,
@@ -35,6 +36,10 @@ from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.patterns import lazy_pattern
 
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
+_OF_NUMBERED_SENSORS: Final = lazy_pattern(
+    r"(sensor|tag|channel|device|meter|asset|kanal|gerät|zähler|messstelle|messpunkt)"
+    r"[ -]?(id|no|nr|number|nummer)\.?|id|sensor|tag|channel|device|kanal|gerät|messstelle"
+)
 _KIND: Final = lazy_pattern(r"(read(ing)?|value|measurement) type")
 _ADVISED_MAX: Final = 8
 
@@ -136,6 +141,16 @@ def find_layout(
         layout.possible_units = possible_units([*table.general_titles, *kinds], {})
     layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
+
+
+def names_its_sensor(layout: Layout, mapping: TableMapping) -> bool:
+    """Returns `Origin.names_sensor`. It is False for all that release 1.1.0 imported unasked."""
+    if layout.series is not None or mapping.column or (mapping.value_column and mapping.series):
+        return False
+    return any(
+        header and (kind_of(name) is Kind.WORD or _OF_NUMBERED_SENSORS.fullmatch(folded(header)))
+        for header, name in layout.sensor
+    )
 
 
 def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:

@@ -32,7 +32,7 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.columns import is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import SampleRows
-from twinledger.exchange.tables.samples.layout import find_layout
+from twinledger.exchange.tables.samples.layout import find_layout, names_its_sensor
 from twinledger.exchange.tables.samples.reshaping import reshaped
 from twinledger.exchange.tables.samples.series import SeriesKey, SeriesTypes, picked
 from twinledger.exchange.tables.surveys import Style
@@ -87,7 +87,7 @@ class SampleReader:
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
         self._doubts = doubts = Doubts(table.name)
-        self._origin = Origin("", table.sheet, frozenset(table.header))
+        sheet, headers = table.sheet, frozenset(table.header)
         table, first, mapping = reshaped(table, mapping, doubts, one_series)
         if one_series is not None and isinstance(table, LongTable):
             detail = f"{table.name} has many samples in each row; only an import reads such a table"
@@ -95,6 +95,7 @@ class SampleReader:
         self._table, self._mapping, self._tags = table, mapping, tags
         self._is_one_series = one_series is not None
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
+        self._origin = Origin("", sheet, headers, names_its_sensor(layout, mapping))
         if not layout.times:
             raise doubts.error()
         self.times = TimeReader(
