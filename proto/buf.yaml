@@ -7,6 +7,13 @@ lint:
   use:
     - STANDARD
     - COMMENTS
+  # GetTwinStream and ProveStream carry the messages of the methods that they repeat.
+  ignore_only:
+    RPC_REQUEST_RESPONSE_UNIQUE: &repeating
+      - twinledger/v1/ledger_service.proto
+      - twinledger/v1/twin_service.proto
+    RPC_REQUEST_STANDARD_NAME: *repeating
+    RPC_RESPONSE_STANDARD_NAME: *repeating
 breaking:
   use:
     - FILE

@@ -173,6 +173,8 @@ UNPROVEN: dict[str, str] = {
     "ConsortiumService.PreviewApproval": "its record is proven too; the rest is like Simulate",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "TwinService.GetTwins": "only a client that trusts its node asks; others use ProveTwins",
+    "TwinService.GetTwinStream": "only a client that trusts its node asks",
+    "LedgerService.ProveStream": "its claims are checked as those of Prove: test_read_streams.py",
     "TwinService.GetFleetRules": "for warnings, and if a proof of none may be denied to the caller",
     "TwinService.GetTwinRules": "for warnings and triggers, and if proofs are denied to the caller",
     "ContentService.StageContent": "what the author's own node stored; statements confirm it later",

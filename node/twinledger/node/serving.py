@@ -233,6 +233,7 @@ class Ports:
 
     async def close(self) -> None:
         """Closes both ports, after a short grace period for the calls of clients."""
+        self._admission.stop()
         await asyncio.gather(self._clients.close(), self._peers.close())
 
 

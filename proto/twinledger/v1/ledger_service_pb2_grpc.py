@@ -85,6 +85,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
                 _registered_method=True)
+        self.ProveStream = channel.stream_stream(
+                '/twinledger.v1.LedgerService/ProveStream',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
+                _registered_method=True)
         self.ProveTwins = channel.unary_unary(
                 '/twinledger.v1.LedgerService/ProveTwins',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveTwinsRequest.SerializeToString,
@@ -176,6 +181,13 @@ class LedgerServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ProveStream(self, request_iterator, context):
+        """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ProveTwins(self, request, context):
         """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
         limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
@@ -242,6 +254,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
             ),
             'Prove': grpc.unary_unary_rpc_method_handler(
                     servicer.Prove,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.SerializeToString,
+            ),
+            'ProveStream': grpc.stream_stream_rpc_method_handler(
+                    servicer.ProveStream,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.SerializeToString,
             ),
@@ -525,6 +542,33 @@ class LedgerService(object):
             request,
             target,
             '/twinledger.v1.LedgerService/Prove',
+            twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ProveStream(request_iterator,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.stream_stream(
+            request_iterator,
+            target,
+            '/twinledger.v1.LedgerService/ProveStream',
             twinledger_dot_v1_dot_ledger__service__pb2.ProveRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.ProveResponse.FromString,
             options,

@@ -90,6 +90,12 @@ class LedgerServiceStub:
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
 
+    ProveStream: grpc.StreamStreamMultiCallable[
+        twinledger.v1.ledger_service_pb2.ProveRequest,
+        twinledger.v1.ledger_service_pb2.ProveResponse,
+    ]
+    """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
+
     ProveTwins: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
         twinledger.v1.ledger_service_pb2.ProveTwinsResponse,
@@ -177,6 +183,12 @@ class LedgerServiceAsyncStub:
     """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
+
+    ProveStream: grpc.aio.StreamStreamMultiCallable[
+        twinledger.v1.ledger_service_pb2.ProveRequest,
+        twinledger.v1.ledger_service_pb2.ProveResponse,
+    ]
+    """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
 
     ProveTwins: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
@@ -285,6 +297,14 @@ class LedgerServiceServicer(metaclass=abc.ABCMeta):
         """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
         client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
         """
+
+    @abc.abstractmethod
+    def ProveStream(
+        self,
+        request_iterator: _MaybeAsyncIterator[twinledger.v1.ledger_service_pb2.ProveRequest],
+        context: _ServicerContext,
+    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.ProveResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.ProveResponse]]:
+        """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
 
     @abc.abstractmethod
     def ProveTwins(

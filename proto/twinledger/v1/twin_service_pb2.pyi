@@ -808,6 +808,7 @@ class GetTotalsRequest(google.protobuf.message.Message):
     TO_US_FIELD_NUMBER: builtins.int
     HOURLY_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    PERIODS_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin's id."""
     series: builtins.str
@@ -820,6 +821,12 @@ class GetTotalsRequest(google.protobuf.message.Message):
     """Answer for each hour, at most 1,000, instead of for the whole range."""
     min_height: builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
+    @property
+    def periods(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Answer for each of these months, days or hours of the range instead, at most 1,000. They are
+        named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
+        """
+
     def __init__(
         self,
         *,
@@ -829,8 +836,9 @@ class GetTotalsRequest(google.protobuf.message.Message):
         to_us: builtins.int = ...,
         hourly: builtins.bool = ...,
         min_height: builtins.int = ...,
+        periods: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "periods", b"periods", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
 
 global___GetTotalsRequest = GetTotalsRequest
 
@@ -913,7 +921,7 @@ class GetTotalsResponse(google.protobuf.message.Message):
     """The height they were read at."""
     @property
     def totals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Totals]:
-        """One for the whole range, or one for each hour in order, empty hours included."""
+        """One for the whole range, or one for each hour or named period in order, empty ones included."""
 
     def __init__(
         self,

@@ -41,6 +41,11 @@ class TwinServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
                 _registered_method=True)
+        self.GetTwinStream = channel.stream_stream(
+                '/twinledger.v1.TwinService/GetTwinStream',
+                request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
+                _registered_method=True)
         self.GetTwins = channel.unary_unary(
                 '/twinledger.v1.TwinService/GetTwins',
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsRequest.SerializeToString,
@@ -100,6 +105,15 @@ class TwinServiceServicer(object):
 
     def GetTwin(self, request, context):
         """One twin with its properties and outgoing relationships.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetTwinStream(self, request_iterator, context):
+        """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+        checked and counted like a call with the stream's token, and the first error ends the stream.
+        Nodes of release 1.1.0 and earlier lack it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -185,6 +199,11 @@ def add_TwinServiceServicer_to_server(servicer, server):
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.SerializeToString,
             ),
+            'GetTwinStream': grpc.stream_stream_rpc_method_handler(
+                    servicer.GetTwinStream,
+                    request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.SerializeToString,
+            ),
             'GetTwins': grpc.unary_unary_rpc_method_handler(
                     servicer.GetTwins,
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinsRequest.FromString,
@@ -263,6 +282,33 @@ class TwinService(object):
             request,
             target,
             '/twinledger.v1.TwinService/GetTwin',
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetTwinStream(request_iterator,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.stream_stream(
+            request_iterator,
+            target,
+            '/twinledger.v1.TwinService/GetTwinStream',
             twinledger_dot_v1_dot_twin__service__pb2.GetTwinRequest.SerializeToString,
             twinledger_dot_v1_dot_twin__service__pb2.GetTwinResponse.FromString,
             options,

@@ -29,6 +29,15 @@ class TwinServiceStub:
     ]
     """One twin with its properties and outgoing relationships."""
 
+    GetTwinStream: grpc.StreamStreamMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinRequest,
+        twinledger.v1.twin_service_pb2.GetTwinResponse,
+    ]
+    """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+    checked and counted like a call with the stream's token, and the first error ends the stream.
+    Nodes of release 1.1.0 and earlier lack it.
+    """
+
     GetTwins: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.GetTwinsRequest,
         twinledger.v1.twin_service_pb2.GetTwinsResponse,
@@ -103,6 +112,15 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.GetTwinResponse,
     ]
     """One twin with its properties and outgoing relationships."""
+
+    GetTwinStream: grpc.aio.StreamStreamMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinRequest,
+        twinledger.v1.twin_service_pb2.GetTwinResponse,
+    ]
+    """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+    checked and counted like a call with the stream's token, and the first error ends the stream.
+    Nodes of release 1.1.0 and earlier lack it.
+    """
 
     GetTwins: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.twin_service_pb2.GetTwinsRequest,
@@ -180,6 +198,17 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinResponse]]:
         """One twin with its properties and outgoing relationships."""
+
+    @abc.abstractmethod
+    def GetTwinStream(
+        self,
+        request_iterator: _MaybeAsyncIterator[twinledger.v1.twin_service_pb2.GetTwinRequest],
+        context: _ServicerContext,
+    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.twin_service_pb2.GetTwinResponse], collections.abc.AsyncIterator[twinledger.v1.twin_service_pb2.GetTwinResponse]]:
+        """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+        checked and counted like a call with the stream's token, and the first error ends the stream.
+        Nodes of release 1.1.0 and earlier lack it.
+        """
 
     @abc.abstractmethod
     def GetTwins(

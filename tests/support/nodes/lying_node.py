@@ -23,6 +23,7 @@ Lie = Callable[[str, Message], Message]
 Refuse = Callable[[str, bytes], Refusal | None]
 """Returns the refusal to send for a request to a method, or None to answer it."""
 METHODS = methods_of(CLIENT_FILES)
+READ_STREAMS = ("GetTwinStream", "ProveStream")
 
 
 def honest(_method: str, answer: Message) -> Message:
@@ -46,7 +47,11 @@ def trusting(*nodes: "LyingNode") -> Profile:
 class LyingNode:
     """A proxy in front of a real node, using that node's key, as its operator could."""
 
-    def __init__(self, node: SingleNode, methods: list[MethodDescriptor]) -> None:
+    def __init__(
+        self, node: SingleNode, methods: list[MethodDescriptor], *, read_streams: bool = False
+    ) -> None:
+        """Without `read_streams` it lacks them, so that how fast a test reads changes no call."""
+        methods = [each for each in methods if read_streams or each.name not in READ_STREAMS]
         self.node = node
         self.lie: Lie = honest
         self.refuse: Refuse = nothing

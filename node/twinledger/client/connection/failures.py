@@ -338,6 +338,11 @@ def _without_repetition(description: str, address: str) -> str:
     return re.sub(rf"{repeated}(: Failed to connect to remote host)?", "", description)
 
 
+def deadline_exceeded(address: str) -> LedgerError:
+    """Returns the error of a call that timed out, for a request without a call of its own."""
+    return LedgerError(Code.CONNECTION_LOST, f"{address}: Deadline Exceeded")
+
+
 def client_closed() -> LedgerError:
     """Returns the error for a call after the end of the client's `with`."""
     return LedgerError(Code.BAD_REQUEST, "this client has been closed; use it inside its `with`")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, cast
 import grpc.aio
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
+from twinledger.client.connection.read_stream import ReadStream
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.connection.shared_reads import SharedReads
 from twinledger.credentials.certificate_bytes import fingerprint
@@ -18,7 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
-from twinledger.v1.ledger_service_pb2 import TwinClaim
+from twinledger.v1.ledger_service_pb2 import ProveRequest, ProveResponse, TwinClaim
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.mirror_service_pb2_grpc import MirrorServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
@@ -115,6 +116,8 @@ class RemoteNode:
     content: "ContentServiceAsyncStub"
     plain_twins: SharedReads[GetTwinRequest, GetTwinResponse]
     proven_twins: SharedReads[TwinClaim, bytes]
+    twin_stream: ReadStream[GetTwinRequest, GetTwinResponse]
+    proof_stream: ReadStream[ProveRequest, ProveResponse]
 
     @property
     def address(self) -> str:
@@ -143,7 +146,15 @@ class RemoteNode:
             cast("ContentServiceAsyncStub", ContentServiceStub(stamped)),
             SharedReads(endpoint.address),
             SharedReads(endpoint.address),
+            ReadStream(endpoint.address),
+            ReadStream(endpoint.address),
         )
+
+    async def close(self) -> None:
+        """Closes its streams of reads and its channel."""
+        self.twin_stream.close()
+        self.proof_stream.close()
+        await self.channel.close(None)
 
 
 class Nodes:
@@ -231,7 +242,7 @@ class Nodes:
             self._put_first(connected)
             for late in tries.values():
                 if late in self._open:
-                    await self._open.pop(late).channel.close(None)
+                    await self._open.pop(late).close()
 
     async def prefer(self, is_better: Callable[[Endpoint], bool]) -> None:
         """Moves to a better node for good, if one connects soon and the caller has named none."""
@@ -389,5 +400,5 @@ class Nodes:
         """Closes every channel permanently."""
         self._closed = True
         for node in self._open.values():
-            await node.channel.close(None)
+            await node.close()
         self._open.clear()

@@ -16,8 +16,7 @@ from typing import Final, Generic, TypeVar
 
 import grpc.aio
 
-from twinledger.client.connection.failures import RETRYABLE, from_rpc
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.client.connection.failures import RETRYABLE, deadline_exceeded, from_rpc
 
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
@@ -103,8 +102,7 @@ class SharedReads(Generic[Request, Answer]):
             async with asyncio.timeout(seconds):
                 return await future
         except TimeoutError:
-            detail = f"{self._address}: Deadline Exceeded"
-            raise LedgerError(Code.CONNECTION_LOST, detail) from None
+            raise deadline_exceeded(self._address) from None
         finally:
             del call.reads[future]
             if future.cancelled() and not call.reads:

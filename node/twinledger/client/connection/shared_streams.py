@@ -24,6 +24,7 @@ from twinledger.client.connection.failures import (
     NotAccepted,
     NotReached,
     cancel_and_wait,
+    deadline_exceeded,
     from_answer,
     from_message,
     is_unread,
@@ -119,8 +120,7 @@ class Streamed:
                     self.woken = self.stream.loop.create_future()
                     await self.woken
         except TimeoutError:
-            detail = f"{self.stream.node.address}: Deadline Exceeded"
-            raise LedgerError(Code.CONNECTION_LOST, detail) from None
+            raise deadline_exceeded(self.stream.node.address) from None
         finally:
             self.forget()
         if isinstance(self.answer, LedgerError):

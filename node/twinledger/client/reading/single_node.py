@@ -86,7 +86,7 @@ async def read_twin(node: RemoteNode, seconds: float, request: GetTwinRequest) -
     """Returns a twin, in one call with the other reads that wait for the node."""
 
     def alone(seconds: float) -> Awaitable[GetTwinResponse]:
-        return node.twins.GetTwin(request, timeout=seconds)
+        return node.twin_stream.read(request, seconds, node.twins.GetTwin, node.twins.GetTwinStream)
 
     async def together(
         requests: Sequence[GetTwinRequest], seconds: float
@@ -104,7 +104,8 @@ async def read_claim(node: RemoteNode, seconds: float, request: ProveRequest) ->
     """Returns a bare claim, unverified. That of a twin shares a call with others under its head."""
 
     async def alone(seconds: float) -> bytes:
-        return (await node.ledger.Prove(request, timeout=seconds)).claim
+        methods = node.ledger.Prove, node.ledger.ProveStream
+        return (await node.proof_stream.read(request, seconds, *methods)).claim
 
     async def together(twins: Sequence[TwinClaim], seconds: float) -> list[bytes | None]:
         shared = ProveTwinsRequest(twins=twins, under_size=request.under_size)
@@ -112,5 +113,5 @@ async def read_claim(node: RemoteNode, seconds: float, request: ProveRequest) ->
         return [each or None for each in answer.claims[: len(twins)]]
 
     if not request.HasField("twin"):
-        return await alone(seconds)
+        return (await node.ledger.Prove(request, timeout=seconds)).claim
     return await node.proven_twins.read(request.twin, seconds, alone, together, request.under_size)

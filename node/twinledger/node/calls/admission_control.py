@@ -31,6 +31,8 @@ _MESSAGE_S: Final = 30.0
 _RETRY_AFTER_US: Final = 500_000
 _STREAMS_SHARE: Final = 0.75
 """The part of a caller's room that its streams of transactions may take; other calls need some."""
+READ_STREAMS_EACH: Final = 8
+"""The most streams of reads of one caller, which take about half of the room that those leave."""
 
 Result = TypeVar("Result")
 
@@ -93,6 +95,7 @@ class _Share:
     calls: "set[OpenCall]" = field(default_factory=set)
     held_bytes: int = 0
     streams: int = 0
+    read_streams: "set[OpenCall]" = field(default_factory=set)
     waiting: "deque[asyncio.Future[None]]" = field(default_factory=deque)
     """The calls that wait for room, oldest first. Each future is done once its call has room."""
 
@@ -132,14 +135,18 @@ class AdmissionControl:
         self._answered = FairShares(bytes_all // 2, parties)  # gRPC makes a copy
         self._answered_each = Counter[Hashable]()
         self._shares: dict[Hashable, _Share] = {}
+        self._is_stopping = False
 
     @asynccontextmanager
-    async def open(self, sender: CallSender, *, streams: bool = False) -> "AsyncIterator[OpenCall]":
+    async def open(
+        self, sender: CallSender, *, streams: bool = False, repeats: bool = False
+    ) -> "AsyncIterator[OpenCall]":
         """Counts a call while it is open, and reserves room for its messages.
 
         Args:
             sender: The account to charge.
             streams: Whether it is a stream of transactions.
+            repeats: Whether it is a stream of reads.
 
         Raises:
             LedgerError: OVERLOADED.
@@ -152,7 +159,13 @@ class AdmissionControl:
             raise _overloaded(f"{len(share.calls)} calls of this caller are open")
         if streams and share.streams * self.message_bytes >= self._bytes_each * _STREAMS_SHARE:
             raise _overloaded(f"{share.streams} streams of this caller are open")
+        if repeats and len(share.read_streams) >= READ_STREAMS_EACH:
+            raise _overloaded(f"{READ_STREAMS_EACH} streams of reads of this caller are open")
         open_call = OpenCall(self, share, check)
+        if repeats:
+            share.read_streams.add(open_call)
+            if self._is_stopping:
+                open_call.close(LedgerError(Code.STOPPING))
         share.streams += streams
         self._calls.take(party, 1)
         share.calls.add(open_call)
@@ -166,6 +179,7 @@ class AdmissionControl:
         finally:
             self._calls.take(party, -1)
             share.streams -= streams
+            share.read_streams.discard(open_call)
             share.calls.remove(open_call)
             if not share.calls:
                 del self._shares[caller]
@@ -205,6 +219,13 @@ class AdmissionControl:
                 open_call.check()
             except LedgerError as error:
                 open_call.close(error)
+
+    def stop(self) -> None:
+        """Closes the streams of reads, which would outlast the grace period of a stop."""
+        self._is_stopping = True
+        for share in self._shares.values():
+            for open_call in share.read_streams:
+                open_call.close(LedgerError(Code.STOPPING))
 
     def resize(self, share: _Share, by: int) -> None:
         """Changes a caller's reserved bytes, and admits its waiting calls that fit now."""
@@ -307,16 +328,20 @@ class OpenCall(Closable):
         Raises:
             LedgerError: REQUEST_TIMEOUT or MALFORMED.
         """
-        limit_s = self._admission.message_s
-        try:
-            async with asyncio.timeout(limit_s):
-                raw = await anext(requests, None)
-        except TimeoutError:
-            raise LedgerError(Code.REQUEST_TIMEOUT, f"{limit_s:g} s") from None
+        raw = await self.next_message(requests)
         if raw is None:
             raise LedgerError(Code.MALFORMED, "a call without a message")
         self.keep(len(raw))
         return raw
+
+    async def next_message(self, requests: AsyncIterator[bytes]) -> bytes | None:
+        """Returns the next message, or None after the last. Raises REQUEST_TIMEOUT."""
+        limit_s = self._admission.message_s
+        try:
+            async with asyncio.timeout(limit_s):
+                return await anext(requests, None)
+        except TimeoutError:
+            raise LedgerError(Code.REQUEST_TIMEOUT, f"{limit_s:g} s") from None
 
 
 def _overloaded(detail: str) -> LedgerError:

@@ -19,6 +19,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
 from inspect import iscoroutinefunction
+from itertools import count
 from typing import Any, Final, NoReturn, cast
 from urllib.parse import unquote
 
@@ -119,6 +120,8 @@ def _method_handler(
         else grpc.stream_unary_rpc_method_handler
     )
     requests = RequestType.of(method, interceptor.method)
+    if interceptor.method.repeats:
+        return handler(_answer_each(method.name, call, interceptor, requests))
     read = requests.each if method.client_streaming else requests.first
     return handler(wrap(method.name, call, interceptor, read))
 
@@ -336,6 +339,51 @@ def _answer_one(
         except Exception as error:  # noqa: BLE001 - every failure gets an answer
             refused = _refusal(name, error)
         return await interceptor.refuse(refused, context)
+
+    return answer
+
+
+def _answer_each(
+    name: str, call: Callable[..., Any], interceptor: Interceptor, request_type: RequestType
+) -> Callable[..., Any]:
+    """Returns the handler of a stream on which each request is treated as a unary call."""
+    control = interceptor.admission.control
+
+    async def handle(requests: Requests, context: Context) -> None:
+        caller = interceptor.enter(context)
+        measured = interceptor.measured(requests, context)
+        sender = interceptor.sender(context, caller)
+
+        async def next_answer(is_first: bool) -> bytes | None:
+            if (raw := await open_call.next_message(measured)) is None:
+                return None
+            # The call itself has paid for its first request.
+            current = caller if is_first else interceptor.enter(context)
+            arguments = request_type.parse(raw), *interceptor.arguments(context, current)
+            account = interceptor.sender(context, current)
+            return _serialized(await interceptor.answer(account, call, *arguments))
+
+        async with control.open(sender, repeats=True) as open_call:
+            for number in count():
+                if (part := await open_call.until_closed(next_answer(number == 0))) is None:
+                    return
+                release = control.answer(sender, len(part))
+                try:
+                    await context.write(part)
+                finally:
+                    release()
+                del part  # no room is reserved for it while the next request is awaited
+
+    async def answer(requests: Requests, context: Context) -> None:
+        try:
+            await handle(requests, context)
+        except grpc.aio.BaseError:
+            return  # the client went away or this server is stopping
+        except Exception as error:  # noqa: BLE001 - every failure gets an answer
+            refused = _refusal(name, error)
+        else:
+            return
+        await interceptor.refuse(refused, context)
 
     return answer
 

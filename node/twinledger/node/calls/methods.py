@@ -57,6 +57,8 @@ class Method:
     submits: bool = False
     """Whether it answers only with the outcomes of transactions. When its caller loses its rights,
     such a call reads no more, but still answers: those very transactions may be the cause."""
+    repeats: bool = False
+    """Whether it is a stream on which each request is checked and answered like a unary call."""
 
 
 class Service(Protocol):
@@ -66,17 +68,18 @@ class Service(Protocol):
 
 
 def rpc(
-    audience: Audience, request_bytes: int, *, submits: bool = False
+    audience: Audience, request_bytes: int, *, submits: bool = False, repeats: bool = False
 ) -> Callable[[Handler], Handler]:
     """Declares the handler of the proto's method of the same name, written in snake case.
 
     The handler takes the request. For PER_CALLER and LEDGER_READERS it also takes the `Caller`, and
     for NODES the calling node's certificate. A coroutine, or the async generator of a stream, runs
     on the event loop. A plain function runs in a thread of `ReaderThreads` and may read the disk.
+    The handler of a stream that `repeats` is called for each request, like that of a unary method.
     """
 
     def declare(handler: Handler) -> Handler:
-        vars(handler)["rpc"] = Method(audience, request_bytes, submits)
+        vars(handler)["rpc"] = Method(audience, request_bytes, submits, repeats)
         return handler
 
     return declare

@@ -200,6 +200,11 @@ class LedgerService:
             return await self.readers.run_small(caller.sender, request, height, read)
         return await self.readers.run(caller.sender, read)
 
+    @rpc(Audience.PER_CALLER, LISTS, repeats=True)
+    async def prove_stream(self, request: pb.ProveRequest, caller: Caller) -> bytes:
+        """Answers one request of a stream."""
+        return await self.prove(request, caller)
+
     def _proven(self, request: pb.ProveRequest, caller: Caller, is_old: bool) -> bytes:
         response = self.proving.prove(request, caller)
         if is_old:

@@ -12,6 +12,7 @@ from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import SortedState
 from twinledger.node.calls.authentication import Caller, visibility_of
@@ -52,7 +53,8 @@ from twinledger.twins.fleets import fleet_rules, load_fleet
 from twinledger.twins.policy import POLICIES
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.series.range_totals import combined, covering_keys, of_periods
+from twinledger.twins.series.range_totals import PERIODS_MAX, combined, covering_keys, of_periods
+from twinledger.twins.series.totals import Period, TotalsKey
 from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.twins.state_kinds import leaf_records
 from twinledger.twins.visibility import Visibility
@@ -112,6 +114,11 @@ class TwinService:
         await self.notifier.reached(request.min_height)
         height, read = self.chain.applied_height, partial(self._twin, request, caller)
         return await self.readers.run_small(caller.sender, request, height, read)
+
+    @rpc(Audience.PER_CALLER, FIELDS, repeats=True)
+    async def get_twin_stream(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
+        """Answers one request of a stream."""
+        return await self.get_twin(request, caller)
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
@@ -182,9 +189,7 @@ class TwinService:
         return await self.readers.run(caller.sender, self._totals, request, caller)
 
     def _totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
-        keys = covering_keys(
-            request.twin_id, request.series, request.from_us, request.to_us, hourly=request.hourly
-        )
+        keys, is_list = _totals_keys(request), request.hourly or bool(request.periods)
         twin_id, name, _ = keys[0]
         with self.chain.snapshot() as state:
             visibility = visibility_of(caller, state)
@@ -192,7 +197,7 @@ class TwinService:
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
             periods = of_periods(keys, state.get)
-            rows = [*map(totals_message, periods if request.hourly else [combined(periods)])]
+            rows = [*map(totals_message, periods if is_list else [combined(periods)])]
             if caller.is_outdated:
                 older_clients.check_totals(twin_id, rows)
             return serialized(pb.GetTotalsResponse(totals=rows, height=state.applied_height or 0))
@@ -313,6 +318,20 @@ class TwinService:
                 Code.HEIGHT_NOT_REACHED, f"the newest height is {self.notifier.height}"
             )
         return _Position(height + 1) if index == WHOLE_BLOCK else _Position(height, index)
+
+
+def _totals_keys(request: pb.GetTotalsRequest) -> list[TotalsKey]:
+    """Returns the keys of the periods that a request names, or else of those in its range."""
+    from_us, to_us = request.from_us, request.to_us
+    if not request.periods:
+        return covering_keys(request.twin_id, request.series, from_us, to_us, hourly=request.hourly)
+    if request.hourly or len(request.periods) > PERIODS_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"at most {PERIODS_MAX:,} periods, and without hourly")
+    periods = [*map(Period.parse, request.periods)]
+    if any(each.from_us < from_us or each.to_us > to_us for each in periods):
+        raise LedgerError(Code.BAD_REQUEST, "a period lies outside the range")
+    twin_id, series = names.twin_id(request.twin_id), names.path(request.series, PATH_DEPTH_MAX)
+    return [TotalsKey(twin_id, series, each) for each in periods]
 
 
 def _cursor_after(height: int) -> pb.Cursor:

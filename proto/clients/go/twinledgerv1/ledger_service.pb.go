@@ -2848,7 +2848,7 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fSTAGE_COMMITTED\x10\x03\x12\x12\n" +
 	"\x0eSTAGE_REJECTED\x10\x04\x12\x11\n" +
 	"\rSTAGE_EXPIRED\x10\x05\x12\x13\n" +
-	"\x0fSTAGE_CERTIFIED\x10\x062\xf3\a\n" +
+	"\x0fSTAGE_CERTIFIED\x10\x062\xc1\b\n" +
 	"\rLedgerService\x12E\n" +
 	"\x06Submit\x12\x1c.twinledger.v1.SubmitRequest\x1a\x1d.twinledger.v1.SubmitResponse\x12[\n" +
 	"\fSubmitStream\x12\".twinledger.v1.SubmitStreamRequest\x1a#.twinledger.v1.SubmitStreamResponse(\x010\x01\x12K\n" +
@@ -2859,7 +2859,8 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\aGetHead\x12\x1d.twinledger.v1.GetHeadRequest\x1a\x1e.twinledger.v1.GetHeadResponse\x12T\n" +
 	"\vGetHeightAt\x12!.twinledger.v1.GetHeightAtRequest\x1a\".twinledger.v1.GetHeightAtResponse\x12W\n" +
 	"\fListEvidence\x12\".twinledger.v1.ListEvidenceRequest\x1a#.twinledger.v1.ListEvidenceResponse\x12B\n" +
-	"\x05Prove\x12\x1b.twinledger.v1.ProveRequest\x1a\x1c.twinledger.v1.ProveResponse\x12Q\n" +
+	"\x05Prove\x12\x1b.twinledger.v1.ProveRequest\x1a\x1c.twinledger.v1.ProveResponse\x12L\n" +
+	"\vProveStream\x12\x1b.twinledger.v1.ProveRequest\x1a\x1c.twinledger.v1.ProveResponse(\x010\x01\x12Q\n" +
 	"\n" +
 	"ProveTwins\x12 .twinledger.v1.ProveTwinsRequest\x1a!.twinledger.v1.ProveTwinsResponse\x12Z\n" +
 	"\rGetReadHeight\x12#.twinledger.v1.GetReadHeightRequest\x1a$.twinledger.v1.GetReadHeightResponseBBB\x12LedgerServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
@@ -2968,22 +2969,24 @@ var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	22, // 37: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
 	19, // 38: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
 	39, // 39: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
-	41, // 40: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
-	24, // 41: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
-	6,  // 42: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
-	8,  // 43: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
-	10, // 44: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
-	12, // 45: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
-	14, // 46: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
-	16, // 47: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
-	18, // 48: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
-	23, // 49: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
-	20, // 50: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
-	40, // 51: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
-	42, // 52: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
-	25, // 53: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
-	42, // [42:54] is the sub-list for method output_type
-	30, // [30:42] is the sub-list for method input_type
+	39, // 40: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
+	41, // 41: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
+	24, // 42: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
+	6,  // 43: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
+	8,  // 44: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
+	10, // 45: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
+	12, // 46: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
+	14, // 47: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
+	16, // 48: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
+	18, // 49: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
+	23, // 50: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
+	20, // 51: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
+	40, // 52: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
+	40, // 53: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
+	42, // 54: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
+	25, // 55: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
+	43, // [43:56] is the sub-list for method output_type
+	30, // [30:43] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name

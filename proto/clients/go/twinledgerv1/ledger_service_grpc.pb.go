@@ -31,6 +31,7 @@ const (
 	LedgerService_GetHeightAt_FullMethodName    = "/twinledger.v1.LedgerService/GetHeightAt"
 	LedgerService_ListEvidence_FullMethodName   = "/twinledger.v1.LedgerService/ListEvidence"
 	LedgerService_Prove_FullMethodName          = "/twinledger.v1.LedgerService/Prove"
+	LedgerService_ProveStream_FullMethodName    = "/twinledger.v1.LedgerService/ProveStream"
 	LedgerService_ProveTwins_FullMethodName     = "/twinledger.v1.LedgerService/ProveTwins"
 	LedgerService_GetReadHeight_FullMethodName  = "/twinledger.v1.LedgerService/GetReadHeight"
 )
@@ -66,6 +67,8 @@ type LedgerServiceClient interface {
 	// Proves a claim under the newest certified head, in one file that anyone can verify offline. A
 	// client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
 	Prove(ctx context.Context, in *ProveRequest, opts ...grpc.CallOption) (*ProveResponse, error)
+	// Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin.
+	ProveStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ProveRequest, ProveResponse], error)
 	// Proves several twins under one head that the caller keeps. Each counts against the caller's rate
 	// limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
 	ProveTwins(ctx context.Context, in *ProveTwinsRequest, opts ...grpc.CallOption) (*ProveTwinsResponse, error)
@@ -194,6 +197,19 @@ func (c *ledgerServiceClient) Prove(ctx context.Context, in *ProveRequest, opts 
 	return out, nil
 }
 
+func (c *ledgerServiceClient) ProveStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ProveRequest, ProveResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &LedgerService_ServiceDesc.Streams[2], LedgerService_ProveStream_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ProveRequest, ProveResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LedgerService_ProveStreamClient = grpc.BidiStreamingClient[ProveRequest, ProveResponse]
+
 func (c *ledgerServiceClient) ProveTwins(ctx context.Context, in *ProveTwinsRequest, opts ...grpc.CallOption) (*ProveTwinsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ProveTwinsResponse)
@@ -245,6 +261,8 @@ type LedgerServiceServer interface {
 	// Proves a claim under the newest certified head, in one file that anyone can verify offline. A
 	// client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
 	Prove(context.Context, *ProveRequest) (*ProveResponse, error)
+	// Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin.
+	ProveStream(grpc.BidiStreamingServer[ProveRequest, ProveResponse]) error
 	// Proves several twins under one head that the caller keeps. Each counts against the caller's rate
 	// limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
 	ProveTwins(context.Context, *ProveTwinsRequest) (*ProveTwinsResponse, error)
@@ -290,6 +308,9 @@ func (UnimplementedLedgerServiceServer) ListEvidence(context.Context, *ListEvide
 }
 func (UnimplementedLedgerServiceServer) Prove(context.Context, *ProveRequest) (*ProveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Prove not implemented")
+}
+func (UnimplementedLedgerServiceServer) ProveStream(grpc.BidiStreamingServer[ProveRequest, ProveResponse]) error {
+	return status.Error(codes.Unimplemented, "method ProveStream not implemented")
 }
 func (UnimplementedLedgerServiceServer) ProveTwins(context.Context, *ProveTwinsRequest) (*ProveTwinsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProveTwins not implemented")
@@ -480,6 +501,13 @@ func _LedgerService_Prove_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LedgerService_ProveStream_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(LedgerServiceServer).ProveStream(&grpc.GenericServerStream[ProveRequest, ProveResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type LedgerService_ProveStreamServer = grpc.BidiStreamingServer[ProveRequest, ProveResponse]
+
 func _LedgerService_ProveTwins_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ProveTwinsRequest)
 	if err := dec(in); err != nil {
@@ -575,6 +603,12 @@ var LedgerService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "StreamBlocks",
 			Handler:       _LedgerService_StreamBlocks_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "ProveStream",
+			Handler:       _LedgerService_ProveStream_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "twinledger/v1/ledger_service.proto",

@@ -1676,7 +1676,10 @@ type GetTotalsRequest struct {
 	// Answer for each hour, at most 1,000, instead of for the whole range.
 	Hourly bool `protobuf:"varint,5,opt,name=hourly,proto3" json:"hourly,omitempty"`
 	// Wait until this node has executed this height, within the call's deadline. 0: answer at once.
-	MinHeight     uint64 `protobuf:"varint,6,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
+	MinHeight uint64 `protobuf:"varint,6,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
+	// Answer for each of these months, days or hours of the range instead, at most 1,000. They are
+	// named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
+	Periods       []string `protobuf:"bytes,7,rep,name=periods,proto3" json:"periods,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1751,6 +1754,13 @@ func (x *GetTotalsRequest) GetMinHeight() uint64 {
 		return x.MinHeight
 	}
 	return 0
+}
+
+func (x *GetTotalsRequest) GetPeriods() []string {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
 }
 
 // The totals of a series over whole hours, by the times of its samples.
@@ -1901,7 +1911,7 @@ func (x *Totals) GetRevisions() uint64 {
 // Totals at a height.
 type GetTotalsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for the whole range, or one for each hour in order, empty hours included.
+	// One for the whole range, or one for each hour or named period in order, empty ones included.
 	Totals []*Totals `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
 	// The height they were read at.
 	Height        uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
@@ -3348,7 +3358,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x12GetHistoryResponse\x123\n" +
 	"\aupdates\x18\x01 \x03(\v2\x19.twinledger.v1.TwinUpdateR\aupdates\x12'\n" +
 	"\x0fcurrent_version\x18\x02 \x01(\x04R\x0ecurrentVersion\x12\x16\n" +
-	"\x06height\x18\x03 \x01(\x04R\x06height\"\xa8\x01\n" +
+	"\x06height\x18\x03 \x01(\x04R\x06height\"\xc2\x01\n" +
 	"\x10GetTotalsRequest\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
 	"\x06series\x18\x02 \x01(\tR\x06series\x12\x17\n" +
@@ -3356,7 +3366,8 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x05to_us\x18\x04 \x01(\x03R\x04toUs\x12\x16\n" +
 	"\x06hourly\x18\x05 \x01(\bR\x06hourly\x12\x1d\n" +
 	"\n" +
-	"min_height\x18\x06 \x01(\x04R\tminHeight\"\xe8\x02\n" +
+	"min_height\x18\x06 \x01(\x04R\tminHeight\x12\x18\n" +
+	"\aperiods\x18\a \x03(\tR\aperiods\"\xe8\x02\n" +
 	"\x06Totals\x12\x17\n" +
 	"\afrom_us\x18\x01 \x01(\x03R\x06fromUs\x12\x13\n" +
 	"\x05to_us\x18\x02 \x01(\x03R\x04toUs\x12\x14\n" +
@@ -3471,9 +3482,10 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x10GROUND_READS_ALL\x10\x02\x12\x0f\n" +
 	"\vGROUND_RULE\x10\x03\x12\x12\n" +
 	"\x0eGROUND_DEFAULT\x10\x04\x12\x11\n" +
-	"\rGROUND_CLOSED\x10\x052\x82\a\n" +
+	"\rGROUND_CLOSED\x10\x052\xd6\a\n" +
 	"\vTwinService\x12H\n" +
-	"\aGetTwin\x12\x1d.twinledger.v1.GetTwinRequest\x1a\x1e.twinledger.v1.GetTwinResponse\x12K\n" +
+	"\aGetTwin\x12\x1d.twinledger.v1.GetTwinRequest\x1a\x1e.twinledger.v1.GetTwinResponse\x12R\n" +
+	"\rGetTwinStream\x12\x1d.twinledger.v1.GetTwinRequest\x1a\x1e.twinledger.v1.GetTwinResponse(\x010\x01\x12K\n" +
 	"\bGetTwins\x12\x1e.twinledger.v1.GetTwinsRequest\x1a\x1f.twinledger.v1.GetTwinsResponse\x12N\n" +
 	"\tListTwins\x12\x1f.twinledger.v1.ListTwinsRequest\x1a .twinledger.v1.ListTwinsResponse\x12Q\n" +
 	"\n" +
@@ -3604,29 +3616,31 @@ var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	41, // 49: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
 	41, // 50: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
 	12, // 51: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
-	14, // 52: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
-	16, // 53: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
-	19, // 54: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
-	21, // 55: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
-	24, // 56: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
-	28, // 57: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
-	30, // 58: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
-	35, // 59: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
-	33, // 60: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
-	39, // 61: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
-	13, // 62: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
-	15, // 63: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
-	17, // 64: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
-	20, // 65: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
-	23, // 66: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
-	27, // 67: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
-	29, // 68: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
-	31, // 69: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
-	37, // 70: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
-	34, // 71: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
-	42, // 72: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
-	62, // [62:73] is the sub-list for method output_type
-	51, // [51:62] is the sub-list for method input_type
+	12, // 52: twinledger.v1.TwinService.GetTwinStream:input_type -> twinledger.v1.GetTwinRequest
+	14, // 53: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
+	16, // 54: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
+	19, // 55: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
+	21, // 56: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
+	24, // 57: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
+	28, // 58: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
+	30, // 59: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
+	35, // 60: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
+	33, // 61: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
+	39, // 62: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
+	13, // 63: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
+	13, // 64: twinledger.v1.TwinService.GetTwinStream:output_type -> twinledger.v1.GetTwinResponse
+	15, // 65: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
+	17, // 66: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
+	20, // 67: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
+	23, // 68: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
+	27, // 69: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
+	29, // 70: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
+	31, // 71: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
+	37, // 72: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
+	34, // 73: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
+	42, // 74: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
+	63, // [63:75] is the sub-list for method output_type
+	51, // [51:63] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
 	51, // [51:51] is the sub-list for extension extendee
 	0,  // [0:51] is the sub-list for field type_name

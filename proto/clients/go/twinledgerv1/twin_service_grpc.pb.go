@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	TwinService_GetTwin_FullMethodName       = "/twinledger.v1.TwinService/GetTwin"
+	TwinService_GetTwinStream_FullMethodName = "/twinledger.v1.TwinService/GetTwinStream"
 	TwinService_GetTwins_FullMethodName      = "/twinledger.v1.TwinService/GetTwins"
 	TwinService_ListTwins_FullMethodName     = "/twinledger.v1.TwinService/ListTwins"
 	TwinService_GetHistory_FullMethodName    = "/twinledger.v1.TwinService/GetHistory"
@@ -43,6 +44,10 @@ const (
 type TwinServiceClient interface {
 	// One twin with its properties and outgoing relationships.
 	GetTwin(ctx context.Context, in *GetTwinRequest, opts ...grpc.CallOption) (*GetTwinResponse, error)
+	// Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+	// checked and counted like a call with the stream's token, and the first error ends the stream.
+	// Nodes of release 1.1.0 and earlier lack it.
+	GetTwinStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[GetTwinRequest, GetTwinResponse], error)
 	// Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
 	// that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
 	GetTwins(ctx context.Context, in *GetTwinsRequest, opts ...grpc.CallOption) (*GetTwinsResponse, error)
@@ -84,6 +89,19 @@ func (c *twinServiceClient) GetTwin(ctx context.Context, in *GetTwinRequest, opt
 	}
 	return out, nil
 }
+
+func (c *twinServiceClient) GetTwinStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[GetTwinRequest, GetTwinResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &TwinService_ServiceDesc.Streams[0], TwinService_GetTwinStream_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[GetTwinRequest, GetTwinResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TwinService_GetTwinStreamClient = grpc.BidiStreamingClient[GetTwinRequest, GetTwinResponse]
 
 func (c *twinServiceClient) GetTwins(ctx context.Context, in *GetTwinsRequest, opts ...grpc.CallOption) (*GetTwinsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -137,7 +155,7 @@ func (c *twinServiceClient) Trace(ctx context.Context, in *TraceRequest, opts ..
 
 func (c *twinServiceClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TwinService_ServiceDesc.Streams[0], TwinService_Watch_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TwinService_ServiceDesc.Streams[1], TwinService_Watch_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -203,6 +221,10 @@ func (c *twinServiceClient) GetTwinRules(ctx context.Context, in *GetTwinRulesRe
 type TwinServiceServer interface {
 	// One twin with its properties and outgoing relationships.
 	GetTwin(context.Context, *GetTwinRequest) (*GetTwinResponse, error)
+	// Answers GetTwin requests one after the other, which costs less than a call for each. Each is
+	// checked and counted like a call with the stream's token, and the first error ends the stream.
+	// Nodes of release 1.1.0 and earlier lack it.
+	GetTwinStream(grpc.BidiStreamingServer[GetTwinRequest, GetTwinResponse]) error
 	// Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
 	// that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
 	GetTwins(context.Context, *GetTwinsRequest) (*GetTwinsResponse, error)
@@ -237,6 +259,9 @@ type UnimplementedTwinServiceServer struct{}
 
 func (UnimplementedTwinServiceServer) GetTwin(context.Context, *GetTwinRequest) (*GetTwinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTwin not implemented")
+}
+func (UnimplementedTwinServiceServer) GetTwinStream(grpc.BidiStreamingServer[GetTwinRequest, GetTwinResponse]) error {
+	return status.Error(codes.Unimplemented, "method GetTwinStream not implemented")
 }
 func (UnimplementedTwinServiceServer) GetTwins(context.Context, *GetTwinsRequest) (*GetTwinsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTwins not implemented")
@@ -306,6 +331,13 @@ func _TwinService_GetTwin_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _TwinService_GetTwinStream_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(TwinServiceServer).GetTwinStream(&grpc.GenericServerStream[GetTwinRequest, GetTwinResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TwinService_GetTwinStreamServer = grpc.BidiStreamingServer[GetTwinRequest, GetTwinResponse]
 
 func _TwinService_GetTwins_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetTwinsRequest)
@@ -529,6 +561,12 @@ var TwinService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "GetTwinStream",
+			Handler:       _TwinService_GetTwinStream_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
 		{
 			StreamName:    "Watch",
 			Handler:       _TwinService_Watch_Handler,
