@@ -47,7 +47,10 @@ class Child:
 
 @asynccontextmanager
 async def running(
-    name: str, arguments: Sequence[str], line_bytes_max: int = _CHUNK_BYTES
+    name: str,
+    arguments: Sequence[str],
+    line_bytes_max: int = _CHUNK_BYTES,
+    niceness: int = NICENESS,
 ) -> AsyncIterator[Child]:
     """Runs Python with these arguments, and kills it at the end. `name` marks its output.
 
@@ -55,7 +58,7 @@ async def running(
         OSError: the process cannot start.
     """
     # Through `nice`, the child's imports and all of its threads have the low priority too.
-    nice = shutil.which("nice") or "/usr/bin/nice", "-n", str(NICENESS)
+    nice = shutil.which("nice") or "/usr/bin/nice", "-n", str(niceness)
     async with AsyncExitStack() as stack:
         near, far = socket.socketpair()
         with far:

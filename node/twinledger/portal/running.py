@@ -85,6 +85,7 @@ async def run(
     probes: tuple[str, int] | None = None,
     *,
     sends_triggers: bool = True,
+    copies_when_behind: bool = False,
     keys: Keys | None = None,
     webhooks_file: Path | None = None,
     access_file: Path | None = None,
@@ -107,7 +108,7 @@ async def run(
         url = str(settings.public_url or port.url)
         status = stack.enter_context(StatusFile(folder, url, source.identity.member))
         access = stack.enter_context(AccessLog(access_file)) if access_file else None
-        mirror = await _open_mirror(stack, source, folder, database_url)
+        mirror = await _open_mirror(stack, source, folder, database_url, copies_when_behind)
         database, follower = mirror.database, mirror.follower
         triggers = Triggers(database, follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
@@ -138,10 +139,12 @@ async def run(
     _logger.info("stopped")
 
 
-async def _open_mirror(stack: AsyncExitStack, source: Source, folder: Path, url: str) -> Mirror:
+async def _open_mirror(
+    stack: AsyncExitStack, source: Source, folder: Path, url: str, copies: bool
+) -> Mirror:
     database = Database.open(url)
     stack.callback(database.close)
-    follower = Follower(database, source, folder)
+    follower = Follower(database, source, folder, None if copies else url)
     stack.push_async_callback(follower.close)
     await follower.open()
     mirror = Mirror(database, follower)

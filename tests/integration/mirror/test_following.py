@@ -200,7 +200,7 @@ def test_after_a_gap_it_takes_the_history_and_copies_the_state(tmp_path: Path):
     with node_in(tmp_path / "node", kept_changes_mib=0) as node:
         with mirror_of(node) as mirror:
             first = mirror.reaches(create(node, "a")).height
-        height = create(node, "b")
+        height, mirror.url = create(node, "b"), None
         with mirror:
             assert mirror.reaches(height).errors == 0
             assert mirror.twins() == ["a", "b"]
@@ -213,10 +213,10 @@ def test_a_slow_copy_is_not_repeated_although_the_node_drops_the_changes_made_me
     copies, received, may_finish = list[int](), list[int](), threading.Event()
     replace_state = Writer.replace_state
 
-    def slowly(writer: Writer, height: int, records):
+    def slowly(writer: Writer, height: int, records, **options):
         copies.append(height)
         assert may_finish.wait(WITHIN_S)
-        return replace_state(writer, height, records)
+        return replace_state(writer, height, records, **options)
 
     class Small(Backlog):
         async def put(self, message: bytes) -> None:

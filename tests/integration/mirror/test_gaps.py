@@ -21,6 +21,7 @@ async def start_filling(mirror: Followed) -> "asyncio.Task[object]":
 def test_the_status_shows_a_gap_until_the_running_mirror_has_closed_it(tmp_path: Path):
     with node_in(tmp_path / "node", kept_changes_mib=0) as node:
         mirror = Followed(node.folder / "profile.toml", tmp_path / "mirror")
+        mirror.url = None
         with mirror:
             mirror.reaches(create(node, "a"))
         height = create(node, "b", "c", "d")

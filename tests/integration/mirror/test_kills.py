@@ -60,7 +60,7 @@ class Storm:
         await asyncio.gather(self.kill_mirror(), self.kill_node(), self.kill_database())
 
     async def outrun_mirror(self) -> None:
-        """Writes more than the node keeps for a mirror that is down, so that it must copy."""
+        """Writes more than the node keeps for a mirror that is down."""
         self.mirror.stop(signal.SIGKILL)
         layout = self.net.layout
         async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
@@ -81,7 +81,9 @@ class Storm:
         kills = (self.kill_mirror, self.kill_node, self.kill_database, self.kill_all)
         for step in (self.outrun_mirror, self.writes, self.catch_up):
             await step()
-        assert "copying" in [line["message"] for line in self.mirror.logged()]
+        assert "catching up by executing blocks" in [
+            line["message"] for line in self.mirror.logged()
+        ]
         while time.monotonic() < end:
             await chance.choice([*kills, *kills, self.outrun_mirror])()
             # Often the next fault hits a mirror that is still catching up or copying.

@@ -55,11 +55,13 @@ class Followed:
 
     Attributes:
         where: The options that name it in `mirror check`.
+        url: None makes it copy the state when it is behind.
     """
 
     def __init__(self, profile: Path, folder: Path, database: str | None = None) -> None:
         url = database or str(folder / "mirror.sqlite")
         self.folder, self.database = folder, Database.open(url)
+        self.url: str | None = url
         self.where = ["--profile", profile, "--dir", folder, "--database", url]
         key = Profile.load(profile).key
         assert key is not None
@@ -69,7 +71,7 @@ class Followed:
         with ExitStack() as stack:
             stack.enter_context(closing(self.database))
             self.run = stack.enter_context(_loop_in_thread())
-            self.follower = Follower(self.database, self.source, self.folder)
+            self.follower = Follower(self.database, self.source, self.folder, self.url)
             stack.callback(lambda: self.run(self.follower.close()))
             self.run(self.follower.open())
             self.task = self.run(self._start())

@@ -92,6 +92,11 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     is_flag=True,
     help="Send nothing: leave the rules that are due to other mirrors.",
 )
+@click.option(
+    "--copy-when-behind",
+    is_flag=True,
+    help="Copy the state instead of executing missed blocks, and answer no query meanwhile.",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -110,6 +115,7 @@ def run(
     webhooks: Path | None,
     access_log: Path | None,
     no_triggers: bool,
+    copy_when_behind: bool,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -147,6 +153,7 @@ def run(
     arguments = source, files.folder, files.database, settings, announce, address
     access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
     run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
+    run_mirror = partial(run_mirror, copies_when_behind=copy_when_behind)
     asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
 
 

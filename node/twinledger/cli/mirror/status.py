@@ -25,6 +25,7 @@ from twinledger.mirror.following.progress import OutputReport, TriggerReport, We
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
 
+_USUAL_LAG: Final = 10
 _NODE_SECONDS_MAX: Final = 5.0
 
 
@@ -41,6 +42,7 @@ class Status:
     history_height: int | None = None
     block_time_us: int | None = None
     certified_height: int | None = None
+    blocks_behind: int | None = None
     past: tuple[Span, ...] = ()
     triggers: TriggerReport | None = None
     webhooks: tuple[WebhookReport, ...] = ()
@@ -65,6 +67,8 @@ def status(connection: Connection, files: Files) -> None:
             _add_outputs(report, running.outputs or OutputReport(), files.folder)
         _add_database(report, database, connection.target.trusted.chain_id)
     _add_ledger(report, connection)
+    if report.certified_height is not None and report.history_height is not None:
+        report.blocks_behind = max(0, report.certified_height - report.history_height)
     if wants_json():
         print_json(report)
     else:
@@ -129,6 +133,12 @@ def _add_ledger(report: Status, connection: Connection) -> None:
         report.warnings.append(error.summary)
 
 
+def _certified_text(report: Status) -> str | int | None:
+    if (report.blocks_behind or 0) <= _USUAL_LAG:
+        return report.certified_height
+    return f"{report.certified_height} (the mirror is {report.blocks_behind:,} blocks behind)"
+
+
 def _triggers_text(triggers: TriggerReport | None) -> str:
     if triggers is None:
         return "off"
@@ -175,7 +185,7 @@ def _print(report: Status) -> None:
             ("height", report.height),
             ("newest block", report.history_height),
             ("its time", time_text(report.block_time_us)),
-            ("certified", report.certified_height),
+            ("certified", _certified_text(report)),
             ("whole history", bodies),
             *_past_fields(report),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),

@@ -10,6 +10,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from itertools import dropwhile
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
@@ -115,10 +116,13 @@ class Writer:
                 _set(connection, **given)
             return read_position(connection)
 
-    def replace_state(self, height: int, records: Iterable[tuple[bytes, bytes]]) -> Position:
+    def replace_state(
+        self, height: int, records: Iterable[tuple[bytes, bytes]], *, resumes: bool = False
+    ) -> Position:
         """Replaces the state by that after the newest block, which must have this height.
 
-        The records come in ascending order of keys.
+        The records come in ascending order of keys. If it `resumes` an interrupted call with the
+        same records, those that are stored stay, and are checked with the others.
 
         Raises:
             LedgerError: BLOCK_OUT_OF_ORDER; STATE_MISMATCH unless the records have that block's
@@ -130,10 +134,15 @@ class Writer:
                 detail = f"the state is of block {height}, which is not the newest"
                 raise LedgerError(Code.BLOCK_OUT_OF_ORDER, detail)
             _set(connection, height=None)
-            state_tables.empty_state(connection)
+            if not resumes:
+                state_tables.empty_state(connection)
         with scratch_database() as scratch:
-            roots = Roots(scratch)
-            for chunk in _chunks(records):
+            roots, last_key = Roots(scratch), b""
+            with self._continuing(newest) as connection, _refusing_bad_records():
+                for chunk in filter(None, _chunks(StoredState(connection).scan(b""))):
+                    roots.add(chunk)
+                    last_key = chunk[-1][0]
+            for chunk in _chunks(dropwhile(lambda each: b"" < each[0] <= last_key, records)):
                 with self._continuing(newest) as connection, _refusing_bad_records():
                     roots.add(chunk)
                     state_tables.add_records(connection, chunk)

@@ -1,52 +1,77 @@
 """Messages that have arrived from the node and wait for the database.
 
-While a mirror copies the state, the ledger goes on, and the node drops the oldest changed records.
-If the mirror asked for the next blocks only after the copy, their records might be gone, and it
-would copy again for ever. So it keeps receiving, and what does not fit into memory goes to a file.
+While a mirror copies the state or executes blocks, the ledger goes on, and the node drops the
+oldest changed records. If the mirror asked for the next blocks only afterwards, their records might
+be gone too. So it keeps receiving, and what does not fit into memory goes to files.
 """
 
 import asyncio
 import os
+import shutil
+import struct
 import tempfile
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Final, NamedTuple
+from typing import Final
 
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code
 
 MEMORY_BYTES_MAX: Final = 16 << 20
-FILE_BYTES_MAX: Final = 4 << 30
 MESSAGES_MAX: Final = 500_000
+DISK_SHARE: Final = 0.25
+"""The part of the free space that the files may take."""
+SEGMENT_BYTES_MIN: Final = 64 << 20
+_SEGMENTS: Final = 8
+"""A file grows to this part of the whole, so few are open, and their space is soon free again."""
+_LENGTH: Final = struct.Struct(">I")
 
 
-class _Spilled(NamedTuple):
-    offset: int
-    size: int
+class _Segment:
+    """A file of messages, each after its length."""
+
+    def __init__(self, folder: Path) -> None:
+        self.file = tempfile.TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115
+        self.size = self.taken = 0
+
+    def append(self, message: bytes) -> None:
+        raw, done = _LENGTH.pack(len(message)) + message, 0
+        while done < len(raw):
+            done += os.pwrite(self.file.fileno(), raw[done:], self.size + done)
+        self.size += done
+
+    def take(self) -> bytes:
+        (length,) = _LENGTH.unpack(os.pread(self.file.fileno(), _LENGTH.size, self.taken))
+        self.taken += _LENGTH.size + length
+        return os.pread(self.file.fileno(), length, self.taken - length)
 
 
 class Backlog:
-    """A bounded queue of byte strings, for one task that puts and one that takes."""
+    """A bounded queue of byte strings, for one task that puts and one that takes.
+
+    Attributes:
+        has_overflowed: Whether its files have been full since it was last empty.
+    """
 
     def __init__(self, folder: Path, memory_bytes_max: int = MEMORY_BYTES_MAX) -> None:
-        """The file lies in `folder` and has no name, so it vanishes however the process ends."""
+        """The files lie in `folder` and have no name, so they vanish however the process ends."""
+        self.has_overflowed: bool = False
         self._folder = folder
         self._memory_bytes_max = memory_bytes_max
-        self._entries: deque[bytes | _Spilled] = deque()
+        self._memory: deque[bytes] = deque()
         self._memory_bytes = 0
-        self._file: IO[bytes] | None = None
-        self._file_bytes = 0
-        self._spilled = 0
-        self._may_spill = False
+        self._segments: deque[_Segment] = deque()
+        """Their messages are newer than those in memory."""
+        self._may_spill = self._is_putting = False
         self._changed = asyncio.Event()
 
     def __bool__(self) -> bool:
-        return bool(self._entries)
+        return bool(self._memory or self._segments)
 
     def spill(self, *, allowed: bool) -> None:
-        """Allows the file, or ends that. Messages that are in it stay until they are taken."""
+        """Allows the files, or ends that. Messages that are in them stay until they are taken."""
         self._may_spill = allowed
         self._changed.set()
 
@@ -54,14 +79,17 @@ class Backlog:
         """Appends a message, waiting for room.
 
         Raises:
-            LedgerError: DISK_FULL if the file cannot be written.
+            LedgerError: DISK_FULL if a file cannot be written.
         """
-        await self._until(lambda: self._has_memory() or self._has_file())
-        if self._has_memory():
-            self._entries.append(message)
-            self._memory_bytes += len(message)
-        else:
-            self._entries.append(self._write(message))
+        with errors_naming(self._folder, Code.DISK_FULL):
+            self._is_putting = True
+            await self._until(lambda: self._has_memory() or self._has_disk())
+            self._is_putting = False
+            if self._has_memory():
+                self._memory.append(message)
+                self._memory_bytes += len(message)
+            else:
+                self._write(message)
         self._changed.set()
 
     async def wait(self, seconds: float) -> bool:
@@ -78,50 +106,53 @@ class Backlog:
             LedgerError: DISK_FAILED if the file cannot be read.
         """
         await self._until(self.__bool__)
-        entry = self._entries.popleft()
         self._changed.set()
-        if isinstance(entry, _Spilled):
-            return self._read(entry)
-        self._memory_bytes -= len(entry)
-        return entry
+        if self._memory:
+            message = self._memory.popleft()
+            self._memory_bytes -= len(message)
+        else:
+            message = self._read()
+        if not (self or self._is_putting):
+            self.has_overflowed = False
+        return message
 
     def close(self) -> None:
-        """Frees the file."""
-        if self._file is not None:
-            self._file.close()
-        self._file, self._file_bytes = None, 0
+        """Frees the files."""
+        while self._segments:
+            self._segments.pop().file.close()
+
+    @property
+    def _file_bytes(self) -> int:
+        return sum(each.size for each in self._segments)
 
     def _has_memory(self) -> bool:
-        return self._memory_bytes < self._memory_bytes_max and len(self._entries) < MESSAGES_MAX
+        has_room = self._memory_bytes < self._memory_bytes_max and len(self._memory) < MESSAGES_MAX
+        return has_room and not self._segments
 
-    def _has_file(self) -> bool:
-        has_room = self._file_bytes < FILE_BYTES_MAX and len(self._entries) < MESSAGES_MAX
-        return self._may_spill and has_room
+    def _has_disk(self) -> bool:
+        if not self._may_spill:
+            return False
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        held = self._file_bytes
+        has_room = held < DISK_SHARE * (held + shutil.disk_usage(self._folder).free)
+        self.has_overflowed |= not has_room
+        return has_room
 
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
             self._changed.clear()
             await self._changed.wait()
 
-    def _opened(self) -> IO[bytes]:
-        if self._file is None:
-            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._file = tempfile.TemporaryFile(dir=self._folder, buffering=0)  # noqa: SIM115
-        return self._file
+    def _write(self, message: bytes) -> None:
+        size_max = max(SEGMENT_BYTES_MIN, self._file_bytes // _SEGMENTS)
+        if not self._segments or self._segments[-1].size >= size_max:
+            self._segments.append(_Segment(self._folder))
+        self._segments[-1].append(message)
 
-    def _write(self, message: bytes) -> _Spilled:
-        entry = _Spilled(self._file_bytes, len(message))
-        with errors_naming(self._folder, Code.DISK_FULL):
-            while (done := self._file_bytes - entry.offset) < entry.size:
-                descriptor = self._opened().fileno()
-                self._file_bytes += os.pwrite(descriptor, message[done:], self._file_bytes)
-        self._spilled += 1
-        return entry
-
-    def _read(self, entry: _Spilled) -> bytes:
+    def _read(self) -> bytes:
+        oldest = self._segments[0]
         with errors_naming(self._folder, Code.DISK_FAILED):
-            message = os.pread(self._opened().fileno(), entry.size, entry.offset)
-        self._spilled -= 1
-        if not self._spilled:
-            self.close()
+            message = oldest.take()
+        if oldest.taken == oldest.size:
+            self._segments.popleft().file.close()
         return message

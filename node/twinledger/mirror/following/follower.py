@@ -18,6 +18,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.catching_up import CatchUp
 from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.link import Link, Source
 from twinledger.mirror.following.progress import Progress, Tracker
@@ -43,8 +44,14 @@ class Follower:
         tracker: Keeps its progress, to which the replay adds its own.
     """
 
-    def __init__(self, database: Database, source: Source, folder: Path) -> None:
-        """`folder` takes temporary files. Raises CONFIG_INVALID or NO_SUCH_NODE."""
+    def __init__(
+        self, database: Database, source: Source, folder: Path, database_url: str | None = None
+    ) -> None:
+        """`folder` takes temporary files. Raises CONFIG_INVALID or NO_SUCH_NODE.
+
+        `database_url` is for the child that executes missed blocks. Without it the state is copied.
+        """
+        self._catch_up = None if database_url is None else CatchUp(database_url)
         self._link = Link(source)
         self.chain_id: bytes = self._link.profile.chain_id
         self.identity: IdentityName = IdentityName(source.identity.name)
@@ -114,6 +121,8 @@ class Follower:
 
     async def close(self) -> None:
         """Lets the running write end, and releases the database."""
+        if self._catch_up is not None:
+            await self._catch_up.stop()
         await self.store.close()
 
     async def run(self) -> NoReturn:
@@ -180,7 +189,9 @@ class Follower:
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
-                intake = BlockIntake(ledger, self._link, self.store, self.tracker, self._folder)
+                intake = BlockIntake(
+                    ledger, self._link, self.store, self.tracker, self._folder, self._catch_up
+                )
                 await _in_own_task(intake.run())
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):

@@ -5,6 +5,7 @@ every failure, a kill included::
 
     prove the node's head -> cut what a recovery cut off -> receive blocks from the next height
       with a state:    verify a batch, store it with its changed records; again
+                       (`CatchUp` derives those that the node has dropped)
       without a state: store history up to the head, copy the state, go on with the blocks after it
 """
 
@@ -13,7 +14,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing, closing
+from contextlib import aclosing, asynccontextmanager, closing
 from pathlib import Path
 from typing import Final
 
@@ -21,11 +22,14 @@ from twinledger.client import Ledger, proofs
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.following import streams, verifying
 from twinledger.mirror.following.backlog import Backlog
+from twinledger.mirror.following.catching_up import CatchUp
 from twinledger.mirror.following.link import Link
 from twinledger.mirror.following.progress import Tracker
+from twinledger.mirror.following.state_file import StateFile
 from twinledger.mirror.following.storing import Records, Store
 from twinledger.v1 import mirror_service_pb2 as pb
 
@@ -45,9 +49,17 @@ class BlockIntake:
     """Takes blocks from one client of the node."""
 
     def __init__(
-        self, ledger: Ledger, link: Link, store: Store, tracker: Tracker, folder: Path
+        self,
+        ledger: Ledger,
+        link: Link,
+        store: Store,
+        tracker: Tracker,
+        folder: Path,
+        catch_up: CatchUp | None,
     ) -> None:
-        """`folder` takes the blocks that arrive while the state is copied."""
+        """`folder` takes a state that is copied, and the blocks that arrive meanwhile."""
+        self._folder, self._catch_up = folder, catch_up
+        self._is_executing = False
         self._ledger, self._link = ledger, link
         self._store, self._tracker = store, tracker
         self._backlog = Backlog(folder)
@@ -55,6 +67,7 @@ class BlockIntake:
         self._checkpoint = b""
         self._position: Position
         self._assembler: verifying.Assembler
+        self._state_file: StateFile
         self._epoch = 0
 
     async def run(self) -> None:
@@ -85,6 +98,11 @@ class BlockIntake:
         if newest is not None and height == newest.height and head.proven.claim.header != newest:
             raise LedgerError(Code.HEAD_CONFLICT, f"it has another block {height} than the mirror")
         self._assembler = verifying.Assembler(self._position.next_height)
+        self._state_file = StateFile(self._folder, self._epoch)
+        lacks_state = self._position.height is None and newest is not None
+        usable = range(self._position.next_height - 1, height + 1)
+        if not (lacks_state and (self._state_file.height or -1) in usable):
+            await asyncio.to_thread(self._state_file.discard)
 
     async def _follow_recovery(self, head: proofs.Proof) -> None:
         """Cuts off the blocks that a proven recovery has cut off. Nothing else removes a block."""
@@ -144,17 +162,42 @@ class BlockIntake:
 
     async def _copy_state(self) -> None:
         """Takes history up to a height that is fixed now, so that no load can keep it from that."""
-        await self._store_until(self._tracker.progress.certified_height or 0)
+        await self._stop_executing()
+        if self._state_file.height is None:
+            await self._store_until(self._tracker.progress.certified_height or 0)
         self._backlog.spill(allowed=True)
-        async with aclosing(streams.state(self._ledger)) as messages:
-            first = await anext(messages, None)
+        if (height := self._state_file.height or await self._download_state()) is not None:
+            self._tracker.note_success()
+            await self._store_until(height)
+            self._position = await self._store.load_state(height, self._state_file)
+        else:
+            async with self._state() as (height, messages), aclosing(_records(messages)) as parts:
+                await self._store_until(height)
+                self._position = await self._store.replace_state(height, parts)
+        self._tracker.note_success()
+
+    async def _download_state(self) -> int | None:
+        """Returns its height, or None if the folder is too small, as it may be with PostgreSQL."""
+        try:
+            async with self._state() as (height, messages):
+                await self._state_file.download(height, messages)
+        except LedgerError as error:
+            if error.code is not Code.DISK_FULL:
+                raise
+            _logger.warning("an interrupted copy of the state will start over: %s", error.detail)
+            return None
+        return height
+
+    @asynccontextmanager
+    async def _state(self) -> AsyncIterator[tuple[int, AsyncIterator[pb.StreamStateResponse]]]:
+        """Yields the height and the messages of the node's newest state."""
+        async with aclosing(streams.state(self._ledger)) as others:
+            first = await anext(others, None)
             if first is None or first.height < self._position.next_height - 1:
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, "its state is older than its blocks")
             self._tracker.note_success()
-            await self._store_until(first.height)
-            async with aclosing(_records(first, messages)) as parts:
-                self._position = await self._store.replace_state(first.height, parts)
-        self._tracker.note_success()
+            async with aclosing(_joined(first, others)) as messages:
+                yield first.height, messages
 
     async def _store_until(self, height: int) -> None:
         while self._position.next_height <= height:
@@ -185,6 +228,38 @@ class BlockIntake:
         proof = await self._prove(last.height)
         self._tracker.note_certified(proof.proven.certificate.checkpoint.height)
         blocks = await asyncio.to_thread(verifying.verified, batch, previous, proof.proven)
+        while blocks:
+            ready = await self._with_writes(blocks)
+            blocks = blocks[len(ready) :]
+            self._tracker.note_storing()
+            await self._commit(
+                ready, await self._prove(ready[-1].header.height) if blocks else proof
+            )
+
+    async def _with_writes(self, blocks: list[CertifiedBlock]) -> list[CertifiedBlock]:
+        """Returns the first of the next blocks, with their writes if those can be derived."""
+        catch_up = self._catch_up
+        has_input = self._position.height is not None and all(each.body for each in blocks)
+        # After an overflow more writes may be missing, and a new child would load the state again.
+        goes_on = self._is_executing and self._backlog.has_overflowed
+        is_needed = goes_on or any(each.writes is None for each in blocks)
+        if catch_up is None or not has_input or not is_needed:
+            await self._stop_executing()
+            return blocks
+        self._backlog.spill(allowed=True)
+        if not self._is_executing:
+            self._is_executing = True
+            self._tracker.note_behind()
+        self._tracker.note_success()
+        return await catch_up.complete(blocks)
+
+    async def _stop_executing(self) -> None:
+        self._is_executing = False
+        if self._catch_up is not None:
+            await self._catch_up.stop()
+
+    async def _commit(self, blocks: list[CertifiedBlock], proof: proofs.Proof) -> None:
+        last, previous = blocks[-1].header, self._position.newest
         checkpoint = self._take_checkpoint(last, proof)
         self._position = await self._store.append(blocks, checkpoint, proof.raw)
         if previous is not None and previous.consortium_hash != last.consortium_hash:
@@ -200,9 +275,16 @@ class BlockIntake:
         return checkpoint if verifying.is_certified(checkpoint, proof.proven) else None
 
 
-async def _records(
+async def _joined(
     first: pb.StreamStateResponse, others: AsyncIterator[pb.StreamStateResponse]
-) -> AsyncGenerator[Records, None]:
-    yield [(each.key, each.value) for each in first.records]
+) -> AsyncGenerator[pb.StreamStateResponse, None]:
+    yield first
     async for message in others:
+        yield message
+
+
+async def _records(
+    messages: AsyncIterator[pb.StreamStateResponse],
+) -> AsyncGenerator[Records, None]:
+    async for message in messages:
         yield [(each.key, each.value) for each in message.records]

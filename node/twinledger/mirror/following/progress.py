@@ -51,7 +51,8 @@ class Progress:
         certified_height: The newest certified height, according to the node; None before that.
         error: The reason why it is waiting; None in every other phase.
         node: The node's newest status; None while the node is silent.
-        caught_up: Whether it serves at least what was certified when it reached its node.
+        caught_up: Whether it serves at least what was certified when it reached its node. After
+            it has missed changed records, it must reach the node's newest block again.
         errors: The number of attempts that have failed since it started.
         past: How much of its past it can prove; None until that is known.
     """
@@ -160,6 +161,7 @@ class Tracker:
         self.has_succeeded: bool = False
         self.has_new_state: asyncio.Event = asyncio.Event()
         self._goal: int | None = None
+        self._is_behind = False
         self._logged: set[Code] = set()
         self._changed = asyncio.Event()
 
@@ -200,6 +202,17 @@ class Tracker:
             self._goal = height
         self._set(replace(self.progress, certified_height=height))
 
+    def note_behind(self) -> None:
+        """Records that the node has dropped the next changed records: rights may be outdated."""
+        self._is_behind = True
+        self.note_storing()
+
+    def note_storing(self) -> None:
+        """Records that a batch is ready. While the mirror is behind, its goal moves on."""
+        if self._is_behind:
+            self._goal = self.progress.certified_height
+            self._set(self.progress)
+
     def note_success(self) -> None:
         """Records that nothing holds the follower up."""
         self.has_succeeded = True
@@ -225,6 +238,7 @@ class Tracker:
     def _set(self, progress: Progress) -> None:
         height, previous = progress.height, self.progress.height
         caught_up = height is not None and self._goal is not None and height >= self._goal
+        self._is_behind &= not caught_up
         has_changed = (height, caught_up) != (previous, self.progress.caught_up)
         self.progress = replace(progress, caught_up=caught_up)
         if previous is None and height is not None:

@@ -9,9 +9,11 @@ from typing import TypeAlias
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.failures import is_database_failure
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.following.state_file import StateFile
 
 Records: TypeAlias = Sequence[tuple[bytes, bytes]]
 
@@ -26,6 +28,7 @@ class Store:
         self._database, self._chain_id = database, chain_id
         self._on_position = on_position
         self._writer: Writer | None = None
+        self._is_closing = False
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="mirror-writer")
 
     async def position(self) -> Position:
@@ -49,6 +52,32 @@ class Store:
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""
         return await self._run(lambda writer: writer.cut(height))
+
+    async def load_state(self, height: int, file: StateFile) -> Position:
+        """Replaces the state by a downloaded one. Only `close` interrupts that.
+
+        The file stays only if another call can continue with it.
+        """
+
+        def records() -> Iterator[tuple[bytes, bytes]]:
+            for record in file.records():
+                if self._is_closing:
+                    raise LedgerError(Code.STOPPING)
+                yield record
+
+        def load(writer: Writer) -> Position:
+            is_resumable = False
+            try:
+                return writer.replace_state(height, records(), resumes=file.is_begun)
+            except LedgerError as error:
+                is_passing = is_database_failure(error) and error.code is not Code.DATABASE_DAMAGED
+                is_resumable = is_passing or error.code is Code.STOPPING
+                raise
+            finally:
+                if not is_resumable:
+                    file.discard()
+
+        return await self._run(load)
 
     async def replace_state(self, height: int, parts: AsyncIterator[Records]) -> Position:
         """Replaces the state by records that arrive in parts, unless `parts` raises."""
@@ -84,6 +113,7 @@ class Store:
 
     async def close(self) -> None:
         """Waits for the running call, and closes the writer."""
+        self._is_closing = True
         await asyncio.wrap_future(self._thread.submit(self._close))
         self._thread.shutdown()
 

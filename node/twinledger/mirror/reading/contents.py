@@ -186,6 +186,7 @@ async def chunks(
 
 async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> list[HolderStatus]:
     """Returns the holders' verified statements, to whoever may read a path's record."""
+    await mirror.follower.catch_up(ASKING_S)
     await mirror.ask(identity, get, twin_id, path)
     async with mirror.at_node(identity) as ledger:
         every = await ledger.content.status(twin_id, path)

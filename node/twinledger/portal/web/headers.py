@@ -1,4 +1,4 @@
-"""The headers that tell a browser what an answer of the mirror may do."""
+"""The headers that tell a browser what an answer of the mirror may do, and how current it is."""
 
 import re
 from typing import Final
@@ -9,8 +9,10 @@ from starlette.types import Message
 
 from twinledger.portal.web import verifier_page
 from twinledger.portal.web.pages import is_page
+from twinledger.portal.web.principals import mirror_of, principal_in
 from twinledger.portal.web.public_url import prefixed
 
+BEHIND_HEADER: Final = "Twinledger-Blocks-Behind"
 _FILE_STEM_MAX: Final = 100
 _NOTHING: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
 _PLAIN_POLICY: Final = f"{_NOTHING}; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
@@ -46,6 +48,10 @@ def secure(start: Message, request: HTTPConnection) -> None:
     ] + [*_ALWAYS_ENCODED.items()]
     headers = MutableHeaders(scope=start)
     headers.setdefault("Cache-Control", "no-store")
+    if principal_in(request.scope) is not None:
+        progress = mirror_of(request).follower.progress
+        if progress.lag and not progress.caught_up:
+            headers[BEHIND_HEADER] = str(progress.lag)
     if "location" in headers:
         headers["Location"] = prefixed(request, headers["location"])
     if "www-authenticate" in headers and "sec-fetch-site" in request.headers:

@@ -16,6 +16,7 @@ from twinledger.client import operations as op
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import contents
 
 READER, OTHER, BLIND = "c-reader", "c-other", "c-blind"
@@ -215,3 +216,10 @@ def test_a_download_continues_with_a_range_unless_the_file_is_another(rig, vault
     beyond = get(f"{len(LONG)}-")
     assert (beyond.status_code, beyond.headers["Content-Range"]) == (416, f"bytes */{len(LONG)}")
     assert get(f"{len(LONG)}-", OTHER).status_code == 403  # or it would tell the size
+
+
+def test_a_mirror_that_catches_up_says_how_far_behind_it_is(rig, monkeypatch):
+    assert "Twinledger-Blocks-Behind" not in rig.request("/twins").headers
+    behind = Progress(height=3, history_height=3, certified_height=10)
+    monkeypatch.setattr(type(rig.mirror.follower), "progress", behind)
+    assert rig.request("/twins").headers["Twinledger-Blocks-Behind"] == "7"

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -30,13 +31,18 @@ def test_it_waits_for_room_in_memory_and_then_in_its_file_and_keeps_the_order(
         await backlog.put(b"second")
         putting = await waits(backlog, b"last")
         assert await backlog.take() == b"in memory"
+        assert await backlog.take() == b"first"
+        assert await backlog.take() == b"second"
+        assert backlog.has_overflowed
         await putting
-        assert [await backlog.take() for _ in range(3)] == [b"first", b"second", b"last"]
+        assert await backlog.take() == b"last"
+        assert not backlog.has_overflowed
 
         for message in (b"in memory", b"the file is free again"):
             await backlog.put(message)
 
-    monkeypatch.setattr(module, "FILE_BYTES_MAX", 10)
+    monkeypatch.setattr(module, "SEGMENT_BYTES_MIN", 1)
+    monkeypatch.setattr(module.shutil, "disk_usage", lambda _: SimpleNamespace(free=40))
     with closing(Backlog(tmp_path, memory_bytes_max=4)) as backlog:
         asyncio.run(story(backlog))
         assert [*tmp_path.iterdir()] == []

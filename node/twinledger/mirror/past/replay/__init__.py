@@ -8,4 +8,5 @@ is kept, so after a stop or a kill the gap is simply shorter.
 Read `coverage` first (which heights can be proven, and why others cannot), then `filling` (the
 mirror's side), `worker` (the child), `executing`, `scratch` (its state) and `configurations`.
 `mending` replays false versions for a repair. A running mirror leaves `execution` to its child.
+Such a child also executes blocks that are not stored yet, for `following.catching_up`.
 """

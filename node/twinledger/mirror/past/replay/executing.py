@@ -20,8 +20,10 @@ from twinledger.execution.step import genesis_block, limits_of, step
 from twinledger.ledger.block import EMPTY, BlockBody
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, streamed
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
@@ -43,6 +45,14 @@ class StoredBlock:
     header: BlockHeader
     transactions: list[bytes] = field(default_factory=list)
     consumed: dict[bytes, bytes] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, block: CertifiedBlock) -> "StoredBlock":
+        """Returns a block as it will be stored."""
+        body = block.body or Body((), ())
+        pairs = zip(map(Receipt.decode, body.receipts), body.transactions, strict=True)
+        consumed = {receipt.transaction_id: raw for receipt, raw in pairs if receipt.consumed}
+        return cls(block.header, list(body.transactions), consumed)
 
 
 def stored_blocks(database: Database, first: int, last: int) -> Iterator[StoredBlock]:

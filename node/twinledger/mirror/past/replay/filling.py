@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import pickle
 import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
@@ -13,11 +12,10 @@ from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.following.progress import PastReport, Tracker
+from twinledger.mirror.following.replay_messages import WORKER, ReplayRequest, next_answer, pack
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
-from twinledger.mirror.past.replay.messages import LENGTH, Answer, ReplayRequest, pack
 
-WORKER: Final = ("-m", "twinledger.mirror.past.replay.worker")
 PAUSE_SECONDS_MIN: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 _REST_FACTOR: Final = 2.0
@@ -108,20 +106,10 @@ async def _batches(request: ReplayRequest) -> AsyncGenerator[list[ReplayedBlock]
             child.writer.write(pack(request))
             left = len(request.heights)
             while left:
-                answer = await _next_answer(child)
+                answer = await next_answer(child)
                 if isinstance(answer, LedgerError):
                     raise answer
                 left -= len(answer)
                 yield answer
     except OSError as error:
         raise LedgerError(Code.REPLAY_FAILED, f"its process cannot start: {error}") from None
-
-
-async def _next_answer(child: children.Child) -> Answer:
-    try:
-        (length,) = LENGTH.unpack(await child.reader.readexactly(LENGTH.size))
-        answer: Answer = pickle.loads(await child.reader.readexactly(length))  # noqa: S301
-    except (asyncio.IncompleteReadError, ConnectionError):
-        detail = f"its process ended with the status {await child.status()}"
-        return LedgerError(Code.REPLAY_FAILED, detail)
-    return answer

@@ -1,14 +1,14 @@
-"""The child process that replays one gap, at low priority."""
+"""The child process that replays one gap, or executes missed blocks."""
 
 import os
 import pickle
+import queue
 import signal
-import socket
 import threading
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import closing, suppress
-from typing import Final
+from contextlib import closing
+from typing import IO, Any, Final
 
 from sqlalchemy import Connection
 
@@ -18,19 +18,33 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror import children
 from twinledger.mirror.database import subtrees
+from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.roots import SCRATCH_NAME, scratch_database
+from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
 from twinledger.mirror.database.versions.storing import ReplayedBlock
-from twinledger.mirror.past.replay.executing import Replay, execute_genesis, stored_blocks
-from twinledger.mirror.past.replay.messages import LENGTH, Answer, ReplayRequest, pack
+from twinledger.mirror.following.replay_messages import (
+    LENGTH,
+    Answer,
+    CatchUpRequest,
+    ReplayRequest,
+    pack,
+)
+from twinledger.mirror.past.replay.executing import (
+    Replay,
+    StoredBlock,
+    execute_genesis,
+    stored_blocks,
+)
 from twinledger.mirror.past.replay.scratch import ScratchState
 from twinledger.proofs.bundle import Bundle, GenesisAnchor
 
 BATCH_BYTES: Final = 512 << 10
 """Storing a batch holds up the following of new blocks, so it is small."""
+_CATCH_UP_BYTES: Final = 4 << 20
 _BATCH_SECONDS: Final = 2.0
 _ROW_BYTES: Final = 200
 _PROBLEM_LENGTH_MAX: Final = 300
@@ -63,6 +77,25 @@ def replayed(database: Database, heights: range) -> Iterator[ReplayedBlock]:
             yield ReplayedBlock(block.header, replay.execute(block))
 
 
+def caught_up(
+    database: Database, batches: Iterable[list[CertifiedBlock]]
+) -> Iterator[ReplayedBlock | None]:
+    """Yields the blocks after the newest as `replayed` does, and None after each batch."""
+    with scratch_database() as file, typed_errors(SCRATCH_NAME):
+        state = ScratchState(file)
+        with database.reading(None) as connection:
+            genesis, position = _stored_genesis(connection), read_position(connection)
+            if position.height is None or position.newest is None:
+                raise LedgerError(Code.MIRROR_NOT_READY, "it has no state")
+            state.add(StoredState(connection).scan(b""))
+        state.derive(position.newest)
+        replay = Replay(database, genesis.chain_id, state, position.newest)
+        for batch in batches:
+            for block in batch:
+                yield ReplayedBlock(block.header, replay.execute(StoredBlock.of(block)))
+            yield None
+
+
 def _stored_genesis(connection: Connection) -> Genesis:
     proof = read_position(connection).proof
     if proof is None:
@@ -73,15 +106,19 @@ def _stored_genesis(connection: Connection) -> Genesis:
     return Genesis.parse(anchor.genesis)
 
 
-def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
-    """Yields the blocks in batches, and after them the error that ended them, if there is one."""
+def answers(
+    blocks: Iterable[ReplayedBlock | None], batch_bytes: int = BATCH_BYTES
+) -> Iterator[Answer]:
+    """Yields the blocks in batches, and then the error that ended them. None ends a batch."""
     batch, size, due = list[ReplayedBlock](), 0, time.monotonic() + _BATCH_SECONDS
     failure = None
     try:
         for block in blocks:
-            batch.append(block)
-            size += _ROW_BYTES + sum(_ROW_BYTES + len(raw or b"") for raw in block.writes.values())
-            if size >= BATCH_BYTES or time.monotonic() > due:
+            if block is not None:
+                batch.append(block)
+                size += _ROW_BYTES * (1 + len(block.writes))
+                size += sum(len(raw or b"") for raw in block.writes.values())
+            if batch and (block is None or size >= batch_bytes or time.monotonic() > due):
                 yield batch
                 batch, size, due = [], 0, time.monotonic() + _BATCH_SECONDS
     except LedgerError as error:
@@ -98,20 +135,25 @@ def main() -> None:
     """Reads a request from the mirror, and sends it the answers."""
     mirror = children.socket_to_mirror()
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    source = mirror.makefile("rb")
-    if not (length := source.read(LENGTH.size)):
-        return
-    request: ReplayRequest = pickle.loads(source.read(*LENGTH.unpack(length)))  # noqa: S301
-    threading.Thread(target=_end_with, args=(mirror,), daemon=True).start()
+    inbox = queue.SimpleQueue[Any]()  # the mirror sends one batch at a time
+    threading.Thread(target=_receive, args=(mirror.makefile("rb"), inbox), daemon=True).start()
+    request: ReplayRequest | CatchUpRequest = inbox.get()
     with closing(Database.open(request.database_url)) as database:
-        for answer in answers(replayed(database, request.heights)):
+        if isinstance(request, ReplayRequest):
+            results = answers(replayed(database, request.heights), BATCH_BYTES)
+        else:
+            results = answers(caught_up(database, iter(inbox.get, None)), _CATCH_UP_BYTES)
+        for answer in results:
             mirror.sendall(pack(answer))
 
 
-def _end_with(mirror: socket.socket) -> None:
-    with suppress(ConnectionError):
-        mirror.recv(1)  # returns when the mirror ends, however it does
-    os._exit(0)
+def _receive(source: IO[bytes], inbox: queue.SimpleQueue[Any]) -> None:
+    """Passes the mirror's messages on, and ends the process when it ends, however it does."""
+    try:
+        while length := source.read(LENGTH.size):
+            inbox.put(pickle.loads(source.read(*LENGTH.unpack(length))))  # noqa: S301
+    finally:
+        os._exit(0)
 
 
 if __name__ == "__main__":
