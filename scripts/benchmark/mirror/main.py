@@ -11,7 +11,7 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import flood, graphs, past, questions, replay, triggers, writes
+from . import aged_plant, flood, graphs, past, questions, replay, triggers, writes
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
@@ -19,6 +19,7 @@ PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "questions": questions.measure,
     "graphs": graphs.measure,
     "past": past.measure,
+    "aged-plant": aged_plant.measure,
     "triggers": triggers.measure,
     "writes": writes.measure,
     "flood": flood.measure,

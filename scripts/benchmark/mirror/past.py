@@ -27,6 +27,7 @@ from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, is_sqlite
+from twinledger.mirror.database.schema import VERSION_TABLES
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.past.questions import PermittedProver
@@ -58,24 +59,23 @@ def measure(setting: Setting) -> Iterator[Figure]:
         closing(Database.open(setting.database)) as database,
         closing(Writer(database, chain.genesis.chain_id)) as writer,
     ):
-        writer.append([_certified(genesis_block(chain.genesis))])
+        writer.append([certified(genesis_block(chain.genesis))])
         created = 0
         for full_twins, full_updates in UPDATES_AMONG.items():
             twins, updates = setting.scaled(full_twins), setting.scaled(full_updates)
-            _extend(chain, writer, _batches(map(_new_twin, range(created, twins)), PER_TRANSACTION))
-            created, height, before = twins, chain.height, _table_bytes(database)
+            extend(chain, writer, batches(map(_new_twin, range(created, twins)), PER_TRANSACTION))
+            created, height, before = twins, chain.height, table_bytes(database)
             changes = (op.update_twin(_TWIN, set={"soh": 100 - n / 1e4}) for n in range(updates))
-            _extend(chain, writer, _batches(changes, 1))
+            extend(chain, writer, batches(changes, 1))
             setup = f"among {twins:,} twins, {updates:,} updates"
             for name, prove in (("an old value", _old_value), ("a case", _case)):
                 yield from _timed(database, f"{name} {setup}", partial(prove, height, chain.height))
             if full_updates == max(UPDATES_AMONG.values()):
-                growth = {
-                    name: size - before[name] for name, size in _table_bytes(database).items()
-                }
+                growth = {name: size - before[name] for name, size in table_bytes(database).items()}
                 name = "the mirror's disk for an update in a block of its own"
                 yield Figure(name, sum(growth.values()) / updates, "bytes")
-                yield Figure("of that for old states", growth["record_versions"] / updates, "bytes")
+                of_states = sum(growth[table.name] for table in VERSION_TABLES)
+                yield Figure("of that for old states", of_states / updates, "bytes")
                 yield from _busy_case(database, chain, writer, twins)
 
 
@@ -86,7 +86,7 @@ def _busy_case(database: Database, chain: Chain, writer: Writer, twins: int) -> 
         for turn in range(_ROUNDS)
         for number in range(twins)
     )
-    _extend(chain, writer, _batches(changes, min(twins, PER_TRANSACTION)))
+    extend(chain, writer, batches(changes, min(twins, PER_TRANSACTION)))
     name = f"a case while all {twins:,} twins change {_ROUNDS} times"
     yield from _timed(database, name, partial(_case, height, chain.height))
 
@@ -114,9 +114,11 @@ def _timed(database: Database, name: str, prove: Callable[[View], Proof]) -> Ite
     yield Figure("its file", len(proof.raw), "bytes", "under 100,000")
 
 
-def _extend(chain: Chain, writer: Writer, blocks: Iterable[list[Operation]]) -> None:
+def extend(
+    chain: Chain, writer: Writer, blocks: Iterable[list[Operation]], at_once: int = _BLOCKS_AT_ONCE
+) -> None:
     """Executes and stores blocks of one transaction each, and the proof of the last."""
-    for batch in _batches(blocks, _BLOCKS_AT_ONCE):
+    for batch in batches(blocks, at_once):
         bodies = [
             encode_body(_time_us(height), [chain.sign(height, *operations)])
             for height, operations in enumerate(batch, chain.height + 1)
@@ -124,17 +126,19 @@ def _extend(chain: Chain, writer: Writer, blocks: Iterable[list[Operation]]) -> 
         executed = chain.extend([(EntryKind.BLOCK, body) for body in bodies])
         if refusals := [each.refusals for each in executed if each.refusals]:
             raise RuntimeError(f"a transaction was refused: {refusals[0]}")
-        writer.append(list(map(_certified, executed)))
+        writer.append(list(map(certified, executed)))
     with chain.stores.chain.snapshot() as reader:
         builder = certified_builder(chain, reader)
         writer.append([], proof=builder.bundle(builder.head_claim()))
 
 
-def _certified(done: Execution) -> CertifiedBlock:
+def certified(done: Execution) -> CertifiedBlock:
+    """Returns an executed block as the mirror takes it."""
     return CertifiedBlock(done.header, NAMES, Body(done.transactions, done.receipts), done.writes)
 
 
-def _table_bytes(database: Database) -> dict[str, int]:
+def table_bytes(database: Database) -> dict[str, int]:
+    """Returns the size of each table with its indexes."""
     with database.reading(None) as connection:
         rows = connection.exec_driver_sql(_SIZES[is_sqlite(connection)])
         return {name: int(size) for name, size in rows}
@@ -144,6 +148,7 @@ def _time_us(height: int) -> int:
     return TIME_US + height * BLOCK_US
 
 
-def _batches(items: Iterable[Item], size: int) -> Iterator[list[Item]]:
+def batches(items: Iterable[Item], size: int) -> Iterator[list[Item]]:
+    """Yields the items in lists of a size."""
     rest = iter(items)
     return iter(lambda: list(islice(rest, size)), [])

@@ -20,7 +20,7 @@ from twinledger.client import Code, Profile
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.database.versions.lookups import PastState
+from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.following import intake
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.mirror_service_pb2 import ConfirmArchivedRequest

@@ -32,6 +32,9 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.versions.derivation import Derivation
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.summaries import summaries
 from twinledger.mirror.database.writing import Writer
 from twinledger.twins.access_rules import Permission
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
@@ -154,12 +157,23 @@ def execute(url: str, statement: str, **values: bytes) -> int:
 
 
 def content(database: Database) -> dict[str, list[tuple[Any, ...]]]:
-    """Returns the rows of every table."""
+    """Returns the rows of every table, but all versions of records for those that store them.
+
+    Which versions have rows depends on where the checkpoints are.
+    """
     with database.reading(None) as connection:
-        return {
+        tables = {
             name: list(map(tuple, connection.execute(select(table).order_by(*table.primary_key))))
             for name, table in schema.metadata.tables.items()
+            if table not in schema.VERSION_TABLES
         }
+        versions = set(map(tuple, connection.execute(select(schema.record_versions))))
+        for covered in covered_ranges(connection):
+            derivation = Derivation(connection, covered, covered.start)
+            for each in summaries(connection, covered):
+                keys = derivation.add_block(each)
+                versions |= {(key, each.height, derivation.value(key)) for key in keys}
+    return tables | {"record_versions": sorted(versions, key=lambda row: row[:2])}
 
 
 def rows(database: Database, query: str) -> list[tuple[Any, ...]]:

@@ -8,7 +8,8 @@ from tests.support.servers.postgres import database_url, postgres  # noqa: F401 
 from tests.unit.migrations.earlier_mirror import ask, downgrade
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.versions.lookups import PastState, gaps
+from twinledger.mirror.database.versions.lookups import gaps
+from twinledger.mirror.database.versions.states import PastState
 
 RANGES = "SELECT * FROM version_ranges"
 

@@ -11,7 +11,7 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_table, spinner, wants_json
+from twinledger.cli.shell.output import print_json, print_table, progress_bar, spinner, wants_json
 from twinledger.client import proofs
 from twinledger.consortium.witnesses import member_of
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -140,6 +140,8 @@ def _repair(database: Database, writer: Writer, report: Report, connection: Conn
     if all(finding.in_state for finding in report.findings):
         with spinner("Replaying the blocks of false versions"):
             mending = mend(database, writer, report.unsound_heights)
+        with progress_bar() as progress:  # no hash covers them, and false versions spoil them
+            writer.replace_trees(progress)
         is_state_damaged = any(each.table != record_versions.name for each in report.findings)
         if mending.kept and not is_state_damaged:  # a new copy is a true start for later heights
             with database.reading(None) as snapshot:

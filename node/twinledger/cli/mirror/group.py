@@ -16,6 +16,9 @@ COMMANDS: Final = {
     "check": LazyCommand(
         f"{_HERE}.check", "check_mirror", "mirror", "Check a mirror against what members signed."
     ),
+    "compact": LazyCommand(
+        f"{_HERE}.compact", "compact_mirror", "mirror", "Free the passing totals that 1.1.0 stored."
+    ),
     "tiles-token": LazyCommand(
         f"{_HERE}.tiles",
         "tiles_token",

@@ -6,7 +6,7 @@ verify, with `Report.position`.
 
 Each earlier header covers the versions of its height. No hash covers `certified_by`, the reasons
 for refusals and failed replays, or those rows of `changes` that were copied from an earlier state
-and have since been followed by others.
+and have since been followed by others. The trees of checkpoints are checked by each proof instead.
 """
 
 import json

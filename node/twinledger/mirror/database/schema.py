@@ -3,7 +3,7 @@
 There are three groups:
 
 * `records` is the agreed state byte for byte, from which the state root can be recomputed.
-  `record_versions` has that of each height in `version_ranges`.
+  `record_versions` and the samples give that of each height in `version_ranges` (see `versions`).
 * State tables are derived from records alone, and always show the mirror's height.
 * History tables are derived from blocks. They only grow, except when a recovery cuts blocks off,
   a correction changes the value in a row of `sample_rows`, or an alarm is closed.
@@ -111,6 +111,28 @@ record_versions: Final = _table(
 )
 version_ranges: Final = _table(
     "version_ranges", _key("first_height", BigInteger), _required("last_height", BigInteger)
+)
+version_summaries: Final = Table(  # its rows are too large for a table without a rowid
+    "version_summaries",
+    metadata,
+    _key("height", BigInteger),
+    *(_required(name, LargeBinary) for name in ("keys", "twins", "roots")),
+    *(_required(name, BigInteger) for name in ("effort", "effort_max")),
+)
+version_checkpoints: Final = Table(
+    "version_checkpoints",
+    metadata,
+    _key("height", BigInteger),
+    _required("effort_max", BigInteger),
+    Column("tree_from", BigInteger),  # the first height of its rows in `tree_pages`, if it has any
+    Column("pending", LargeBinary),  # NULL while it has no tree
+)
+tree_pages: Final = _table(
+    "tree_pages",
+    _key("node", LargeBinary),
+    _key("height", BigInteger),
+    _required("whole_at", BigInteger),
+    _required("slots", LargeBinary),
 )
 replay_failures: Final = _table(  # a row counts only while a gap between the ranges begins there
     "replay_failures", _key("height", BigInteger), _required("problem", Text)
@@ -617,6 +639,7 @@ HISTORY_TABLES: Final = (
     *(series_ids, sample_rows, replaced_samples, firings, subtrees),
     *(approval_attempts, alarms, alarm_closings, alarm_counts),
 )
+VERSION_TABLES: Final = (record_versions, version_summaries, version_checkpoints, tree_pages)
 ADDED_IN: Final = {
     **dict.fromkeys((series_ids, sample_rows, typed_values), 7),
     **dict.fromkeys((sign_offs, fleet_rules, model_families), 8),
@@ -624,6 +647,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((corrections, replaced_samples), 8),
     **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
     **dict.fromkeys((record_versions, version_ranges, replay_failures), 10),
+    **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 11),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

@@ -33,6 +33,7 @@ from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
 from twinledger.mirror.database.values import storable
+from twinledger.mirror.database.versions import compaction
 from twinledger.mirror.database.versions import storing as versions
 from twinledger.mirror.database.views import VIEWS, view_definition
 from twinledger.twins.series.corrections import CORRECTIONS
@@ -177,6 +178,16 @@ class Writer:
         with self._transaction() as connection:
             versions.replace(connection, heights, blocks)
 
+    def compact(self, progress: compaction.Progress) -> compaction.Compacted:
+        """Frees the passing versions that have rows, and stores the trees that are missing."""
+        return compaction.compact(self._transaction, progress)
+
+    def replace_trees(self, progress: compaction.Progress) -> None:
+        """Makes the trees of all checkpoints again, from the versions."""
+        with self._transaction() as connection:
+            compaction.forget_trees(connection)
+        compaction.store_trees(self._transaction, progress)
+
     def note_replay_failure(self, height: int, problem: str) -> Position:
         """Stores why the first block of a gap cannot be replayed, for those who ask for it."""
         with self._transaction() as connection:
@@ -205,7 +216,7 @@ class Writer:
         """Empties all tables, history too."""
         with self._transaction() as connection:
             state_tables.empty_state(connection)
-            for table in (*schema.HISTORY_TABLES, schema.record_versions, schema.version_ranges):
+            for table in (*schema.HISTORY_TABLES, *schema.VERSION_TABLES, schema.version_ranges):
                 connection.execute(delete(table))
             connection.execute(delete(schema.replay_failures))
             _set(connection, **_EMPTY)
@@ -364,7 +375,6 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     bulk.insert(connection, schema.approval_attempts, history.approval_attempts)
     store_alarms(connection, history.alarms, history.alarm_closings)
     bulk.insert(connection, schema.changes, list(changes.rows.values()))
-    versions.store_appended(connection, blocks)
     has_state = position.height is not None or position.newest is None
     has_state = has_state and all(block.writes is not None for block in blocks)
     counts = schema.mirror.c
@@ -383,6 +393,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
             apply_corrections(connection, position.next_height - 1)
         if not complete:
             _complete(connection)
+    versions.store_appended(connection, blocks, has_state=has_state)
 
 
 def _complete(connection: Connection) -> None:

@@ -4,6 +4,7 @@ No value gets a proof before the tree of its height has the root in that block's
 damaged table gives an error, and never a wrong claim. No rights apply here.
 """
 
+import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property
@@ -13,20 +14,23 @@ from typing import Final, TypeVar
 
 from sqlalchemy import select
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees import history_tree
 from twinledger.ledger.trees.merkle import node_hash, tree_hash
-from twinledger.ledger.trees.state_proof import End
+from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
 from twinledger.ledger.trees.state_tree_page import path_of
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body
-from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
+from twinledger.mirror.database.versions.buckets import Tree
+from twinledger.mirror.database.versions.checkpoints import Base, base_of
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.states import Derivations, PastState
 from twinledger.mirror.past.advice import uncovered, with_members
 from twinledger.mirror.past.progress import OnProgress, no_progress
-from twinledger.mirror.past.trees import Tree, Trees
+from twinledger.mirror.past.trees import Trees
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.building.sources import (
     Location,
@@ -54,6 +58,8 @@ _TREES_KEPT: Final = 64
 """Of states, and of twins. A large one takes 300 kB."""
 _Key = TypeVar("_Key")
 
+_logger = logging.getLogger(__name__)
+
 
 class ArchiveChain:
     """A `ProvenChain` over one view, for one thread. It keeps the trees that it has built.
@@ -65,6 +71,7 @@ class ArchiveChain:
     def __init__(self, view: View, progress: OnProgress = no_progress) -> None:
         """`progress` is called while trees are built, and may raise to cancel that."""
         self._view, self._progress = view, progress
+        self._derivations = Derivations(view.connection)
         self._state_trees: dict[int, Tree] = {}
         self._twin_trees: dict[bytes, Tree] = {}
         self._history_hashes: dict[history_tree.SubtreeId, bytes] = {}
@@ -77,7 +84,7 @@ class ArchiveChain:
 
     @cached_property
     def _trees(self) -> Trees:
-        return Trees(self._view.connection, self._progress)
+        return Trees(self._view.connection, self._derivations, self._progress)
 
     @cached_property
     def _covered(self) -> list[range]:
@@ -87,26 +94,32 @@ class ArchiveChain:
 
     def state_at(self, height: int) -> PastState:
         """Returns the state after a block. It builds no tree, so nothing in it is verified."""
-        return PastState(self._view.connection, self._range_of(height), height)
+        return PastState(self._view.connection, self._range_of(height), height, self._derivations)
 
     def get(self, key: bytes, height: int) -> bytes | None:
         """Returns the unverified value of any key after a block, or None."""
-        return self.state_at(height).get(key)
+        with _checking("the records", height):
+            return self.state_at(height).get(key)
 
     # The state, with proofs.
 
     def state(self, key: bytes, height: int) -> ProvenValue:
         """Proves a value after a block; raises BAD_REQUEST unless it is of the state tree."""
         state_leaf_kind(key, Code.BAD_REQUEST)
-        proof = self._trees.prove(self._state_tree(height), path_of(key))
-        return ProvenValue(self.get(key, height) if proof.end is End.LEAF else None, proof)
+        with _checking("the records", height):
+            proof = self._prove(path_of(key), height)
+            if proof.end is not End.LEAF:
+                return ProvenValue(None, proof)
+            value = self.get(key, height) or b""
+            verify_presence(self._state_trees[height].root, key, value, proof)
+        return ProvenValue(value, proof)
 
     def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
         """Proves a whole twin after a block."""
         twin = self.state(twin_key(twin_id), height)
         if twin.value is None:
             return ProvenTwin(twin, ())
-        with _checking_leaves(twin_id, height):
+        with _checking(f"the records of {twin_id}", height):
             leaves = tuple(sorted(twin_leaves(self.state_at(height).scan, twin_id).values()))
             verify_leaves(TwinRecord.decode(twin_id, twin.value).property_root, leaves)
         return ProvenTwin(twin, leaves)
@@ -121,23 +134,36 @@ class ArchiveChain:
         proof = self._trees.prove(tree, twin_path_of(key))
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)
-        with _checking_leaves(twin_id, height):  # the tree may be from the rows of another height
+        with _checking(f"the records of {twin_id}", height):  # the tree may be of another height
             leaf = twin_leaf(key, self.get(record_key, height) or b"")
             verify_leaf(tree.root, leaf, proof)
         return ProvenLeaf(twin, leaf, proof)
 
-    def _state_tree(self, height: int) -> Tree:
-        if height not in self._state_trees:
-            tree = self._trees.state_tree(self._range_of(height), height)
-            if tree.root != self.header(height).state_root:
-                raise _mismatch("the records", height)
-            _keep(self._state_trees, height, tree)
-        return self._state_trees[height]
+    def _prove(self, path: bytes, height: int) -> StateProof:
+        """Proves a path from the last checkpoint, or from the whole state if that fails."""
+        with suppress_codes(Code.DATA_DAMAGED):
+            if tree := self._state_trees.get(height):
+                return self._trees.prove(tree, path)
+            if base := base_of(self._view.connection, self._range_of(height), height):
+                return self._trees.prove(self._state_tree(height, base), path)
+        if tree or base:
+            text = (
+                "the checkpoint before block %d is damaged; run `twinledger mirror check --repair`"
+            )
+            _logger.warning(text, height)
+        return self._trees.prove(self._state_tree(height, None), path)
+
+    def _state_tree(self, height: int, base: Base | None) -> Tree:
+        tree = self._trees.state_tree(self._range_of(height), height, base)
+        if tree.root != self.header(height).state_root:
+            raise LedgerError(Code.DATA_DAMAGED, f"the state of block {height}")
+        _keep(self._state_trees, height, tree)
+        return tree
 
     def _twin_tree(self, twin: TwinRecord, height: int) -> Tree:
         if twin.property_root not in self._twin_trees:
             records = leaf_records(self.state_at(height).scan, twin.twin_id)
-            with _checking_leaves(twin.twin_id, height):
+            with _checking(f"the records of {twin.twin_id}", height):
                 tree = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
             if tree.root != twin.property_root:
                 raise _mismatch(f"the records of {twin.twin_id}", height)
@@ -275,13 +301,13 @@ def _keep(trees: dict[_Key, Tree], key: _Key, tree: Tree) -> None:
 
 
 @contextmanager
-def _checking_leaves(twin_id: TwinId, height: int) -> Iterator[None]:
-    """Blames the database for a leaf that cannot be read, or that is not in its twin's tree."""
+def _checking(subject: str, height: int) -> Iterator[None]:
+    """Blames the database for a leaf that cannot be read, or that is not in its tree."""
     try:
         yield
     except LedgerError as error:
         if error.code in (Code.DATA_DAMAGED, Code.PROOF_INVALID):
-            raise _mismatch(f"the records of {twin_id}", height) from None
+            raise _mismatch(subject, height) from None
         raise
 
 

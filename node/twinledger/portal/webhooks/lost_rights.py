@@ -18,7 +18,7 @@ from twinledger.consortium.identities import find_identity, identity_key
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, PastState, covered_ranges
+from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, RowState, covered_ranges
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import View
@@ -202,7 +202,7 @@ def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | 
 
 
 def _within_block(
-    view: View, entitled: Entitled, update: pb.TwinUpdate, after: PastState
+    view: View, entitled: Entitled, update: pb.TwinUpdate, after: RowState
 ) -> Loss | None:
     """Returns whether the right to read an update has ended later in its own block."""
     height, index = update.origin.cursor.height, update.origin.cursor.index
@@ -231,7 +231,7 @@ def _first_change(view: View, twin_id: str, height: int) -> int | None:
     return indexes.get(twin_id)
 
 
-def _has_lost(view: View, then: Visibility[PastState] | None, update: pb.TwinUpdate) -> bool:
+def _has_lost(view: View, then: Visibility[RowState] | None, update: pb.TwinUpdate) -> bool:
     twin_id, now = TwinId(update.twin_id), view.visibility
     if then is None or not then.knows(twin_id):
         return False
@@ -245,18 +245,18 @@ def _covered(view: View) -> list[range]:
     return view.once(_covered, lambda: covered_ranges(view.connection))
 
 
-def _state_after(view: View, height: int) -> PastState | None:
+def _state_after(view: View, height: int) -> RowState | None:
     """Returns the state after a block, or None if the mirror lacks it."""
-    states = (PastState(view.connection, it, height) for it in _covered(view) if height in it)
+    states = (RowState(view.connection, it, height) for it in _covered(view) if height in it)
     return view.once((_state_after, height), lambda: next(states, None))
 
 
 def _rights(
-    view: View, entitled: Entitled, state: PastState, height: int
-) -> Visibility[PastState] | None:
+    view: View, entitled: Entitled, state: RowState, height: int
+) -> Visibility[RowState] | None:
     """Returns an identity's rights in a state at a block's time; None if it had none."""
 
-    def look() -> Visibility[PastState] | None:
+    def look() -> Visibility[RowState] | None:
         reader = find_identity(state, IdentityName(entitled.identity))
         time_us = chain.block(view, height).time_us
         if reader is None or reader.revoked or not reader.valid_at(time_us):

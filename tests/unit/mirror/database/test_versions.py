@@ -17,7 +17,8 @@ from twinledger.ledger.errors import Code
 from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import lookups
-from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
+from twinledger.mirror.database.versions.lookups import covered_ranges, gaps
+from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 
 

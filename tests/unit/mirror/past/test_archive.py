@@ -21,8 +21,8 @@ from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.versions import lookups
-from twinledger.mirror.past import archive, trees
+from twinledger.mirror.database.versions import buckets, lookups
+from twinledger.mirror.past import archive
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.past.prover import Prover
 from twinledger.proofs.building.histories import history_claim, transaction_claim
@@ -92,9 +92,8 @@ def compare(url, world, seed):
 
 
 def test_the_claims_of_every_height_equal_a_nodes(tmp_path, monkeypatch):
-    monkeypatch.setattr(trees, "_CHANGES_AT_ONCE", 7)
-    monkeypatch.setattr(trees, "_LEVELS", 2)  # so that buckets hold several leaves
-    monkeypatch.setattr(trees, "_BUCKETS", 4)
+    monkeypatch.setattr(buckets, "_CHANGES_AT_ONCE", 7)
+    monkeypatch.setattr(buckets, "_LEVELS", 2)  # so that buckets hold several leaves
     monkeypatch.setattr(archive, "_TREES_KEPT", 2)
     compare(tmp_path / "m", traffic(1, 3), 1)
 

@@ -29,7 +29,7 @@ from twinledger.ledger.errors import Code
 from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.versions.lookups import PastState
+from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import PastReport, Tracker
 from twinledger.mirror.following.storing import Store

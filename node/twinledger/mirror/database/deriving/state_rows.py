@@ -6,6 +6,7 @@ A kind of record that is to be readable in SQL gets a table in `schema` and an e
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
 
 from sqlalchemy import Table
@@ -15,7 +16,9 @@ from twinledger.consortium.governance.proposals import PROPOSALS, Proposal
 from twinledger.consortium.identities import IDENTITIES, IdentityRecord
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
+from twinledger.ledger import names
 from twinledger.ledger.json_form import record_to_json, to_json
+from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database import schema
@@ -44,7 +47,7 @@ from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
-from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
+from twinledger.twins.series.totals import TOTALS, Period, PeriodRecord
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
 
 _PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}
@@ -139,8 +142,15 @@ def _holders(key: Values, raw: bytes) -> list[Values]:
 
 
 def _totals_key(name: str) -> Values:
-    twin_id, series, period = TotalsKey.parse(name)
-    return twin_id, series, _PERIODS[len(period.name)], period.from_us
+    twin_id, _, rest = name.partition("/")
+    series, _, period = rest.rpartition("/")
+    return (names.twin_id(twin_id), *_period_columns(series, period))
+
+
+@lru_cache(maxsize=1_024)  # many twins have the same series and hours
+def _period_columns(series: str, period: str) -> Values:
+    from_us = Period.parse(period).from_us
+    return names.path(series, PATH_DEPTH_MAX), _PERIODS[len(period)], from_us
 
 
 def _totals(_key: Values, raw: bytes) -> list[Values]:

@@ -5,38 +5,41 @@ It spells out its statements, because `schema` and `views` move on. It leaves al
 views, indexes and grants that users have added, or keeps them with `additions`.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Format, Migration, Progress
-from twinledger.mirror.database.migrations import v7, v8, v9, v10
+from twinledger.mirror.database.migrations import v7, v8, v9, v10, v11
 
-_PREVIOUS: Final = 9
+_PREVIOUS: Final = 10
 
 
-def _to_version_10(connection: Connection, progress: Progress) -> None:
+def _to_version_11(connection: Connection, progress: Progress) -> None:
     version = connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one()
-    if version < _PREVIOUS - 2:
-        v7.migrate(connection, progress)
-    if version < _PREVIOUS - 1:
-        v8.migrate(connection)
-    if version < _PREVIOUS:
-        v9.migrate(connection, progress)
-    v10.migrate(connection)
+    steps: dict[int, Callable[[], None]] = {
+        7: lambda: v7.migrate(connection, progress),
+        8: lambda: v8.migrate(connection),
+        9: lambda: v9.migrate(connection, progress),
+        10: lambda: v10.migrate(connection),
+        11: lambda: v11.migrate(connection),
+    }
+    for step in (step for result, step in steps.items() if result > version):
+        step()
 
 
-_TO_VERSION_10: Final = Migration(
-    "the tables get what they lack of this version, such as the versions of records", _to_version_10
+_TO_VERSION_11: Final = Migration(
+    "the tables get what they lack of this version, such as checkpoints for proofs", _to_version_11
 )
-FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_10,) * 5)
+FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_11,) * 6)
 """Add a migration with every change of `schema` or `views`."""
 
 
 def migrated_as(version: int) -> int:
     """Returns the version from which `FORMAT` migrates a database.
 
-    No release has a version from 6 to 9. So 5 goes to 10 in one transaction, and release 1.0.0
-    still opens a database whose migration has failed.
+    Every version goes to 11 in one transaction, so the release that wrote a database still opens it
+    after a failed migration.
     """
     return max(version, _PREVIOUS)

@@ -1,9 +1,15 @@
-"""Every version of every record, from which the state of a past height is put together.
+"""The versions of records, from which the state of a past height and its tree are put together.
 
 A height is covered if it lies in a row of `version_ranges`. The first height of a range has the
 whole state in `record_versions`, and each later one what its block changed. A lookup stays inside
 its range, so whatever is known of the heights below cannot change its result. Ranges never touch:
 two that meet become one.
 
-Read `lookups` first, then `storing`, which is for the writer, and `checking`.
+A sample rewrites its series, three totals and its twin. These *passing* versions follow from the
+stored transactions, so they get no rows. A *checkpoint* stores the last of them, and later ones are
+derived from there. It also brings a stored copy of the state tree up to date.
+
+For reading: `lookups` (the rows), `summaries` (what each block changed), `recordings` (its
+samples), `derivation` (the passing versions), `states`, `pages` and `buckets` (trees).
+For the writer: `checkpoints`, `storing`, `compaction`. Then `checking`.
 """

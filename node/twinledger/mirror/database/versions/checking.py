@@ -5,13 +5,14 @@ A temporary file sorts them by height. They then change the trees block by block
 
 import sqlite3
 from collections.abc import Iterable, Iterator
+from heapq import merge
 from itertools import groupby, islice
 from operator import itemgetter
 from typing import Any, Final
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree import Change, PageWriter, state_change
@@ -24,12 +25,14 @@ from twinledger.ledger.trees.state_tree_page import (
     page_hash,
     page_key,
 )
-from twinledger.mirror.database import subtrees
+from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME, page_table
 from twinledger.mirror.database.schema import record_versions
+from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
+from twinledger.mirror.database.versions.summaries import summaries
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
 from twinledger.twins.state_kinds import leaf_position, twin_leaf
@@ -52,20 +55,48 @@ def unsound_heights(connection: Connection, scratch: sqlite3.Connection, size: i
         entries = [(height, *each) for key, height, raw in rows for each in _entries(key, raw)]
         with typed_errors(SCRATCH_NAME):
             scratch.executemany("INSERT INTO versions VALUES (?, ?, ?, ?)", entries)
-    unsound = []
     with typed_errors(SCRATCH_NAME):
         scratch.execute("CREATE INDEX versions_in_order ON versions (height, tree, path, leaf)")
-    for covered in covered_ranges(connection):
-        trees = _NewestTrees(scratch)
-        for height in covered:
-            if not trees.reach(height, _state_root(connection, height)):
-                unsound.append(range(height, covered.stop))
-                break
+    unsound = [
+        range(first, covered.stop)
+        for covered in covered_ranges(connection)
+        if (first := _first_unsound(connection, scratch, covered)) is not None
+    ]
     query = "SELECT 1 FROM versions WHERE height >= ? AND height < ? LIMIT 1"
     for gap in (*gaps(connection), range(size, AFTER_ALL_HEIGHTS)):
         with typed_errors(SCRATCH_NAME):
             unsound += [gap for _ in scratch.execute(query, (gap.start, gap.stop))]
     return unsound
+
+
+def _first_unsound(
+    connection: Connection, scratch: sqlite3.Connection, covered: range
+) -> int | None:
+    version = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
+    checkpoints, later = set[int](), iter(summaries(connection, range(0)))
+    if schema.is_in_version(schema.version_summaries, version):
+        checkpoints = set(connection.scalars(select(schema.version_checkpoints.c.height)))
+        later = summaries(connection, covered)
+    trees, derivation = _NewestTrees(scratch), Derivation(connection, covered, covered.start)
+    summary = next(later, None)
+    for height in covered:
+        keys: list[bytes] | None = []
+        if summary is not None and summary.height == height:
+            keys = None
+            with suppress_codes(Code.DATA_DAMAGED):
+                keys = derivation.add_block(summary)
+            summary = next(later, None)
+        if keys is None:
+            return height
+        derivation.reach(height)
+        passing = [(key, derivation.value(key)) for key in set(keys) if key in derivation.written]
+        if not trees.reach(height, passing, _state_root(connection, height)):
+            return height
+        if height in checkpoints:
+            if derivation.written:  # the checkpoint lacks their rows
+                return min(derivation.written.values())
+            derivation = Derivation(connection, covered, height)
+    return None
 
 
 def _entries(key: bytes, raw: bytes | None) -> list[tuple[str, bytes, bytes]]:
@@ -101,10 +132,14 @@ class _NewestTrees:
         with typed_errors(SCRATCH_NAME):
             self._pages = page_table(scratch)
 
-    def reach(self, height: int, state_root: bytes) -> bool:
+    def reach(
+        self, height: int, passing: Iterable[tuple[bytes, bytes | None]], state_root: bytes
+    ) -> bool:
         """Applies the versions of the next height, and returns whether all roots are right."""
+        derived = sorted([entry for each in passing for entry in _entries(*each)])
         with typed_errors(SCRATCH_NAME):
-            for tree, rows in groupby(self._scratch.execute(_OF_HEIGHT, (height,)), itemgetter(0)):
+            stored = self._scratch.execute(_OF_HEIGHT, (height,))
+            for tree, rows in groupby(merge(stored, derived), itemgetter(0)):
                 previous, claimed = self._root(tree), list[bytes]()
                 self._change(tree, _changes(rows, claimed))
                 if tree and self._root(tree) != (claimed[0] if claimed else previous):

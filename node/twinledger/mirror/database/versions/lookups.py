@@ -1,10 +1,11 @@
-"""Finds the covered heights, and the records of one.
+"""Finds the covered heights, and the rows of one.
 
 Every query takes a few steps in the index for each key, however many versions the key has.
 """
 # ruff: noqa: S608 - only constants of this module become part of a statement
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
@@ -55,11 +56,23 @@ def gaps(connection: Connection) -> list[range]:
     return [gap for gap in map(range, starts, stops) if gap]
 
 
+def checkpoint_height(connection: Connection, covered: range, height: int) -> int:
+    """Returns the last checkpoint up to a height, or else the first height of its range."""
+    query = "SELECT max(height) FROM version_checkpoints WHERE height BETWEEN ? AND ?"
+    return int(query_rows(connection, query, (covered.start, height))[0][0] or covered.start)
+
+
+def pages_of(keys: Iterable[bytes]) -> Iterator[list[bytes]]:
+    """Yields keys in lists of at most `PAGE_KEYS`."""
+    rest = iter(keys)
+    return iter(lambda: list(islice(rest, PAGE_KEYS)), [])
+
+
 def key_pages(
     connection: Connection, start: bytes = b"", stop: bytes = AFTER_ALL_KEYS
 ) -> Iterator[list[bytes]]:
     """Yields the keys from `start` to before `stop` that have a version at any height, in order."""
-    while page := [key for (key,) in _rows(connection, _KEYS, (start, stop, stop))]:
+    while page := [key for (key,) in query_rows(connection, _KEYS, (start, stop, stop))]:
         yield page
         if len(page) < PAGE_KEYS:
             return
@@ -70,21 +83,33 @@ def values_at(
     connection: Connection, keys: Sequence[bytes], covered: range, height: int
 ) -> dict[bytes, bytes | None]:
     """Returns the values of at most `PAGE_KEYS` keys at a height of a covered range."""
-    return dict(_for_keys(connection, keys, _VALUE, (covered.start, height)))
+    query = f"SELECT key, {_VALUE} FROM wanted"
+    return dict(for_keys(connection, keys, query, (covered.start, height)))
+
+
+def heights_of_rows(
+    connection: Connection, keys: Sequence[bytes], covered: range, height: int
+) -> dict[bytes, int | None]:
+    """Returns the heights of the rows that `values_at` reads."""
+    query = f"SELECT key, {_WRITTEN} FROM wanted"
+    return dict(for_keys(connection, keys, query, (covered.start, height)))
 
 
 def versions_at(
     connection: Connection, keys: Sequence[bytes], covered: range, height: int
 ) -> list[Version]:
-    """Returns the same with the heights in that range at which each value holds."""
-    columns = f"{_VALUE}, coalesce({_WRITTEN}, ?), coalesce({_REPLACED}, ?)"
+    """Returns the values with the heights in that range at which each is the newest row."""
+    query = f"SELECT key, {_VALUE}, coalesce({_WRITTEN}, ?), coalesce({_REPLACED}, ?) FROM wanted"
     earlier, later = (covered.start, height), (height + 1, covered.stop - 1)
     bounds = (*earlier, *earlier, covered.start, *later, covered.stop)
-    return list(map(Version._make, _for_keys(connection, keys, columns, bounds)))
+    return list(map(Version._make, for_keys(connection, keys, query, bounds)))
 
 
-class PastState:
-    """A `SortedState` at a covered height. Nothing has verified what it returns."""
+class RowState:
+    """A `SortedState` at a covered height, without passing versions. Nothing has verified it.
+
+    So series and totals may be older, and so may a twin's version and hashes. Rights are exact.
+    """
 
     def __init__(self, connection: Connection, covered: range, height: int) -> None:
         """`covered` is the range that has the height."""
@@ -101,19 +126,22 @@ class PastState:
             yield from [(key, raw) for key in keys if (raw := values[key]) is not None]
 
 
-def _for_keys(
-    connection: Connection, keys: Sequence[bytes], columns: str, bounds: tuple[int, ...]
+def for_keys(
+    connection: Connection, keys: Sequence[bytes], query: str, bounds: tuple[int, ...]
 ) -> Sequence[Any]:
+    """Returns the rows of a query of the table ``wanted``, which has at most `PAGE_KEYS` keys."""
+    if not keys:
+        return ()
     wanted: tuple[Any, ...]
     if is_sqlite(connection):
         source, wanted = "VALUES " + ", ".join(["(?)"] * len(keys)), tuple(keys)
     else:
         source, wanted = "SELECT unnest(?::bytea[])", (list(keys),)
-    query = f"WITH wanted(key) AS ({source}) SELECT key, {columns} FROM wanted"
-    return _rows(connection, query, (*wanted, *bounds))
+    return query_rows(connection, f"WITH wanted(key) AS ({source}) {query}", (*wanted, *bounds))
 
 
-def _rows(connection: Connection, query: str, parameters: tuple[Any, ...]) -> Sequence[Any]:
+def query_rows(connection: Connection, query: str, parameters: tuple[Any, ...]) -> Sequence[Any]:
+    """Returns the rows of a query that has ? for each parameter."""
     statement = query if is_sqlite(connection) else query.replace("?", "%s")
     refuse_when_late(connection)
     rows: list[Any] = driver_of(connection).execute(statement, parameters).fetchall()

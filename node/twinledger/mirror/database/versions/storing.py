@@ -12,11 +12,14 @@ from twinledger.mirror.database import bulk, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.deriving.changes import Writes
 from twinledger.mirror.database.schema import (
+    VERSION_TABLES,
     record_versions,
     records,
     replay_failures,
     version_ranges,
+    version_summaries,
 )
+from twinledger.mirror.database.versions import checkpoints
 from twinledger.mirror.database.versions.lookups import (
     AFTER_ALL_HEIGHTS,
     covered_ranges,
@@ -24,6 +27,7 @@ from twinledger.mirror.database.versions.lookups import (
     key_pages,
     values_at,
 )
+from twinledger.mirror.database.versions.summaries import divide, undivided
 
 _RANGE: Final = version_ranges.c
 
@@ -35,11 +39,16 @@ class ReplayedBlock(NamedTuple):
     writes: Writes
 
 
-def store_appended(connection: Connection, blocks: Sequence[CertifiedBlock]) -> None:
-    """Stores the writes of new blocks, as long as each follows a covered height."""
+def store_appended(
+    connection: Connection, blocks: Sequence[CertifiedBlock], *, has_state: bool
+) -> None:
+    """Stores the writes of new blocks, as long as each follows a covered height.
+
+    Their history must be stored. `has_state` says that `records` is the state after them.
+    """
     complete = takewhile(lambda block: block.writes is not None, blocks)
     if writes := [block.writes or {} for block in complete]:
-        _extend(connection, blocks[0].header.height, writes)
+        _extend(connection, blocks[0].header.height, writes, is_present=has_state)
 
 
 def store_replayed(connection: Connection, blocks: Sequence[ReplayedBlock]) -> None:
@@ -63,6 +72,9 @@ def replace(connection: Connection, heights: range, blocks: Iterable[ReplayedBlo
     for height, block in zip(heights, blocks, strict=True):
         rows = [(key, height, raw) for key, raw in block.writes.items()]
         bulk.insert(connection, record_versions, rows)
+        summary = undivided(height, block.writes).summary._asdict()
+        of_height = version_summaries.c.height == height
+        connection.execute(update(version_summaries).where(of_height).values(summary))
 
 
 def store_failure(connection: Connection, height: int, problem: str | None) -> None:
@@ -79,6 +91,7 @@ def store_state(connection: Connection, height: int) -> None:
     connection.execute(insert(record_versions).from_select(list(record_versions.columns), state))
     connection.execute(insert(version_ranges).values(first_height=height, last_height=height))
     _join_at(connection, height)
+    checkpoints.store_checkpoint(connection, height)
 
 
 def cut(connection: Connection, height: int) -> None:
@@ -90,30 +103,43 @@ def cut(connection: Connection, height: int) -> None:
 def forget(connection: Connection, heights: range) -> None:
     """Removes the versions of some heights. No range may go on after them."""
     bounds = heights.start, heights.stop - 1
-    connection.execute(delete(record_versions).where(record_versions.c.height.between(*bounds)))
+    for table in VERSION_TABLES:
+        connection.execute(delete(table).where(table.c.height.between(*bounds)))
     connection.execute(delete(version_ranges).where(_RANGE.first_height.between(*bounds)))
     shortening = update(version_ranges).where(_RANGE.last_height.between(*bounds))
     connection.execute(shortening.values(last_height=heights.start - 1))
 
 
-def _extend(connection: Connection, first: int, writes: Sequence[Writes]) -> None:
+def _extend(
+    connection: Connection, first: int, writes: Sequence[Writes], *, is_present: bool = False
+) -> None:
     """Stores the writes of blocks from a height on, unless the height before it is not covered."""
     last = first + len(writes) - 1
     if first == 0:  # the first block writes the whole state
-        connection.execute(insert(version_ranges).values(first_height=0, last_height=last))
-    else:
-        extension = (
-            update(version_ranges).where(_RANGE.last_height == first - 1).values(last_height=last)
-        )
-        if not connection.execute(extension).rowcount:
-            return
-    rows = [
-        (key, height, raw)
-        for height, of_block in enumerate(writes, first)
-        for key, raw in of_block.items()
-    ]
+        connection.execute(insert(version_ranges).values(first_height=0, last_height=0))
+        _store_blocks(connection, 0, writes[:1], checkpoints.Effort(0, 0))
+        checkpoints.store_checkpoint(connection, 0)
+        first, writes = 1, writes[1:]
+    extension = update(version_ranges).where(_RANGE.last_height == first - 1)
+    if connection.execute(extension.values(last_height=last)).rowcount:
+        effort = checkpoints.effort_at(connection, first - 1)
+        if _store_blocks(connection, first, writes, effort).is_due:
+            checkpoints.store_checkpoint(connection, last, is_present=is_present)
+
+
+def _store_blocks(
+    connection: Connection, first: int, writes: Sequence[Writes], effort: checkpoints.Effort
+) -> checkpoints.Effort:
+    rows, summaries = [], []
+    for height, of_block in enumerate(writes, first):
+        block = divide(connection, height, of_block)
+        effort = effort.after(block)
+        rows += [(key, height, raw) for key, raw in block.kept.items()]
+        summaries.append((*block.summary, *effort))
     rows.sort()  # neighbours in the order of keys share pages
     bulk.insert(connection, record_versions, rows)
+    bulk.insert(connection, version_summaries, summaries)
+    return effort
 
 
 def _join_at(connection: Connection, height: int) -> None:
@@ -126,6 +152,7 @@ def _join_at(connection: Connection, height: int) -> None:
     upper = next((each for each in covered if each.start == height), None)
     if lower is None or upper is None:
         return
+    checkpoints.store_passing(connection, lower, height - 1)
     for keys in key_pages(connection):
         before = values_at(connection, keys, lower, height - 1)
         after = values_at(connection, keys, upper, height)

@@ -20,7 +20,8 @@ from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.roots import scratch_database
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.checking import unsound_heights
-from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.past.replay.coverage import first_without_body
 from twinledger.mirror.past.replay.worker import replayed
@@ -74,7 +75,9 @@ def spoils_the_present(connection: Connection) -> bool:
     if covered is None:
         return True
     states = PastState(connection, covered, height), StoredState(connection)
-    return any(one != other for one, other in zip_longest(*(it.scan(b"") for it in states)))
+    with suppress_codes(Code.DATA_DAMAGED):
+        return any(one != other for one, other in zip_longest(*(it.scan(b"") for it in states)))
+    return True
 
 
 def has_past(connection: Connection) -> bool:
@@ -106,10 +109,12 @@ def _windows(database: Database, unsound: Sequence[range], count: int) -> list[r
 
 
 def _has_rows(connection: Connection, heights: range) -> bool:
-    query = select(_VERSIONS.height).where(
-        _VERSIONS.height.between(heights.start, heights.stop - 1)
+    summaries, bounds = schema.version_summaries.c, (heights.start, heights.stop - 1)
+    queries = (
+        select(summaries.height).where(summaries.height.between(*bounds), summaries.twins != b""),
+        select(_VERSIONS.height).where(_VERSIONS.height.between(*bounds)),
     )
-    return connection.scalar(query.limit(1)) is not None
+    return any(connection.scalar(each.limit(1)) is not None for each in queries)
 
 
 def _is_replayable(connection: Connection, heights: range, unsound: Sequence[range]) -> bool:

@@ -24,7 +24,8 @@ from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.roots import SCRATCH_NAME, scratch_database
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.following.replay_messages import (
     LENGTH,

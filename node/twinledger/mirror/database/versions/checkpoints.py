@@ -1,0 +1,213 @@
+"""Checkpoints: heights at which the rows give the whole state, and which have a stored tree.
+
+A checkpoint costs disk for each series, and a proof costs time for each sample since the last one.
+So one is due after about 36 readings of every series that is being written.
+
+The stored tree leaves out the *pending* keys. Those were written lately and will be written again,
+so every proof has to hash them anyway. Hence an hour's totals enter the tree once, when it is over.
+"""
+
+import logging
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import chain, islice
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, func, select
+
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.trees.state_tree import Change, state_change
+from twinledger.mirror.database import bulk, schema
+from twinledger.mirror.database.roots import scratch_database
+from twinledger.mirror.database.versions import lookups
+from twinledger.mirror.database.versions.buckets import Buckets
+from twinledger.mirror.database.versions.derivation import Derivation
+from twinledger.mirror.database.versions.pages import StoredTree
+from twinledger.mirror.database.versions.recordings import last_passing_writes
+from twinledger.mirror.database.versions.summaries import (
+    OUTSIDE_STATE_TREE,
+    Division,
+    in_state_tree,
+    pack_keys,
+    summaries,
+    unpack_keys,
+)
+from twinledger.twins.series.totals import TOTALS
+from twinledger.twins.state_keys import TELEMETRY
+
+EFFORT_MIN: Final = 20_000
+EFFORT_MAX: Final = 2_000_000
+EFFORT_OF_A_KEY: Final = 52
+"""The effort between checkpoints, for each series or other record that is being written."""
+SETTLED_KEYS_MIN: Final = 5_000
+"""Fewer keys stay pending, since they would change nearly as many pages."""
+
+STATE_TREE_KEYS: Final = tuple(
+    zip(
+        (b"", *(prefix + lookups.AFTER_ALL_KEYS for prefix in OUTSIDE_STATE_TREE)),
+        (*OUTSIDE_STATE_TREE, lookups.AFTER_ALL_KEYS),
+        strict=True,
+    )
+)
+"""The ranges of keys that the state tree has."""
+
+_CHECKPOINTS: Final = schema.version_checkpoints.c
+_SUMMARIES: Final = schema.version_summaries.c
+_EFFORT: Final = """SELECT 0 AS effort, effort_max FROM version_checkpoints WHERE height = ?
+    UNION ALL SELECT effort, effort_max FROM version_summaries WHERE height = ? ORDER BY effort"""
+
+_logger = logging.getLogger(__name__)
+
+
+class Effort(NamedTuple):
+    """The effort since the last checkpoint, and that at which the next is due."""
+
+    spent: int
+    limit: int
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it is time for a checkpoint."""
+        return self.spent >= self.limit
+
+    def after(self, block: Division) -> "Effort":
+        """Returns it after one more block."""
+        limit = self.limit + EFFORT_OF_A_KEY * block.new_series
+        return Effort(self.spent + block.effort, min(limit, EFFORT_MAX))
+
+
+class Base(NamedTuple):
+    """A checkpoint's height, its stored tree unless that is empty, and its packed pending keys."""
+
+    height: int
+    tree: StoredTree | None
+    pending: bytes
+
+
+def effort_at(connection: Connection, height: int) -> Effort:
+    """Returns the effort at a covered height. One without a summary becomes a checkpoint."""
+    if not (rows := lookups.query_rows(connection, _EFFORT, (height, height))):
+        return store_checkpoint(connection, height)
+    return Effort(*rows[0])
+
+
+def base_of(connection: Connection, covered: range, height: int) -> Base | None:
+    """Returns the last checkpoint up to a height, if it has a tree and summaries lead from it."""
+    start = lookups.checkpoint_height(connection, covered, height)
+    query = select(_CHECKPOINTS.tree_from, _CHECKPOINTS.pending)
+    row = connection.execute(query.where(_CHECKPOINTS.height == start)).first()
+    if row is None or row.pending is None or not _are_summarized(connection, start, height):
+        return None
+    tree = None if row.tree_from is None else StoredTree(row.tree_from, start)
+    return Base(start, tree, row.pending)
+
+
+def _are_summarized(connection: Connection, after: int, last: int) -> bool:
+    query = select(func.count()).where(_SUMMARIES.height.between(after + 1, last))
+    return connection.scalar(query) == last - after
+
+
+def all_tree_keys(connection: Connection) -> Iterator[bytes]:
+    """Yields the keys of the state tree that have a row at any height."""
+    for bounds in STATE_TREE_KEYS:
+        yield from chain.from_iterable(lookups.key_pages(connection, *bounds))
+
+
+def store_checkpoint(connection: Connection, height: int, *, is_present: bool = False) -> Effort:
+    """Makes a covered height a checkpoint. `is_present` says that `records` has its state."""
+    covered = next(each for each in lookups.covered_ranges(connection) if height in each)
+    written = store_passing(connection, covered, height, is_present=is_present)
+    width = sum(key.startswith(TELEMETRY) for key in written)
+    base = base_of(connection, covered, height - 1)
+    tree = None
+    if base is not None and _are_summarized(connection, height - 1, height):
+        with suppress_codes(Code.DATA_DAMAGED), connection.begin_nested():  # then it begins anew
+            others = _last_kept_writes(connection, range(base.height + 1, height + 1))
+            width += sum(not key.startswith(TOTALS) for key in others)
+            written |= {key: max(at, written.get(key, 0)) for key, at in others.items()}
+            tree = _next_tree(connection, covered, height, base, written)
+    tree_from, pending = tree or _first_tree(connection, covered, height)
+    limit = min(max(EFFORT_OF_A_KEY * width, EFFORT_MIN), EFFORT_MAX)
+    row = (height, limit, tree_from, pack_keys(pending))
+    bulk.upsert(connection, schema.version_checkpoints, [row])
+    return Effort(0, limit)
+
+
+def store_passing(
+    connection: Connection, covered: range, height: int, *, is_present: bool = False
+) -> dict[bytes, int]:
+    """Gives rows to the passing versions that hold at a height.
+
+    Returns the height of each key's last passing version since the checkpoint before.
+    """
+    start = lookups.checkpoint_height(connection, covered, height - 1)
+    derivation = Derivation(connection, covered, start)
+    try:
+        written = last_passing_writes(connection, range(start + 1, height + 1))
+        for page in lookups.pages_of(sorted(written)):
+            newest = lookups.heights_of_rows(connection, page, covered, height)
+            keys = [key for key in page if (newest[key] or 0) < written[key]]
+            if is_present or not keys:
+                values = bulk.rows_by_key(connection, schema.records, [(key,) for key in keys])
+            else:
+                derivation.advance(height)
+                values = [(key, derivation.value(key)) for key in keys]
+            rows = [(key, written[key], raw) for key, raw in values]
+            bulk.insert(connection, schema.record_versions, rows)
+    except LedgerError as error:
+        if error.code is not Code.DATA_DAMAGED:
+            raise
+        # A damaged past must not stop the present. No proof trusts the rows.
+        _logger.error("%s are damaged; run `twinledger mirror check`", error.detail)  # noqa: TRY400
+        return {}
+    return written
+
+
+def _last_kept_writes(connection: Connection, heights: range) -> dict[bytes, int]:
+    each_block = summaries(connection, heights)
+    return {key: each.height for each in each_block for key in unpack_keys(each.keys)}
+
+
+def _next_tree(
+    connection: Connection, covered: range, height: int, base: Base, written: Mapping[bytes, int]
+) -> tuple[int | None, Collection[bytes]]:
+    """Adds the keys that have settled to a tree. Returns its first height and the pending keys."""
+    lately = height - (height - base.height) // 4
+    pending = {*unpack_keys(base.pending), *in_state_tree(written)}
+    settled = sorted([key for key in pending if written.get(key, 0) < lately])
+    first = None if base.tree is None else base.tree.first
+    if len(settled) < SETTLED_KEYS_MIN:
+        return first, pending
+    _store_leaves(connection, covered, height, base.tree, settled)
+    return height if first is None else first, pending.difference(settled)
+
+
+def _first_tree(
+    connection: Connection, covered: range, height: int
+) -> tuple[int | None, Collection[bytes]]:
+    """Does the same for a checkpoint that follows none, from its whole state."""
+    if height == 0:  # a replay must not read the keys of all later heights
+        for summary in summaries(connection, range(1)):
+            return None, unpack_keys(summary.keys)
+    keys = all_tree_keys(connection)
+    if len(first := list(islice(keys, SETTLED_KEYS_MIN))) < SETTLED_KEYS_MIN:
+        return None, first
+    _logger.info("storing the state tree of block %d, for proofs of the past", height)
+    _store_leaves(connection, covered, height, None, chain(first, keys))
+    return height, ()
+
+
+def _store_leaves(
+    connection: Connection,
+    covered: range,
+    height: int,
+    tree: StoredTree | None,
+    keys: Iterable[bytes],
+) -> None:
+    def changes() -> Iterator[Change]:
+        for page in lookups.pages_of(keys):
+            for key, raw in lookups.values_at(connection, page, covered, height).items():
+                if raw is not None or tree is not None:
+                    yield state_change(key, raw if isinstance(raw, bytes) else None)
+
+    with scratch_database() as scratch:
+        Buckets(connection, scratch).store(tree, changes(), height)

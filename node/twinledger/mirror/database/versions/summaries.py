@@ -1,0 +1,164 @@
+"""Decides which of a block's writes are passing, and summarizes the block for proofs."""
+
+import zlib
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId, is_rule_version
+from twinledger.ledger.receipt import EventKind
+from twinledger.mirror.database.deriving.changes import Writes
+from twinledger.mirror.database.versions.lookups import PAGE_KEYS, query_rows
+from twinledger.twins.records import SeriesSpan, TwinRecord
+from twinledger.twins.series.totals import TOTALS, PeriodRecord
+from twinledger.twins.state_keys import TELEMETRY, TWINS, twin_key
+from twinledger.twins.state_kinds import TABLE
+
+OUTSIDE_STATE_TREE: Final = tuple(sorted(kind.prefix for kind in TABLE.leaf_kinds))
+"""The prefixes of the records that are leaves of a twin's tree."""
+PASSING: Final = (TELEMETRY, TOTALS, TWINS)
+"""The prefixes of the records that can have passing versions."""
+RECORDED: Final = EventKind.SAMPLES_RECORDED.value
+
+_CHANGING_SERIES: Final = frozenset(
+    {EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.SAMPLES_CORRECTED}
+)
+"""After these, the samples of the same block do not follow from the state before it."""
+_LEAF_EFFORT: Final = 8
+_TRANSACTION_EFFORT: Final = 3
+_SAMPLES_IN_ONE_EFFORT: Final = 8
+_HASH_SIZE: Final = len(ZERO_HASH)
+_HOUR_MARK: Final = slice(-len("T18"), -len("18"))
+_UPDATES: Final = "SELECT twin_id, kind, authors, approval FROM updates WHERE height = ?"
+_COUNTS: Final = "SELECT transactions, updates, samples FROM blocks WHERE height = ?"
+_SUMMARIES: Final = f"""SELECT height, keys, twins, roots FROM version_summaries
+    WHERE height >= ? AND height < ? ORDER BY height LIMIT {PAGE_KEYS}"""  # noqa: S608
+
+
+class Summary(NamedTuple):
+    """What a block changed, as the first columns of its row.
+
+    Attributes:
+        height: Its height.
+        keys: The packed keys of the state tree that got rows.
+        twins: The packed ids of the twins whose series and totals got none.
+        roots: The root of each one's tree afterwards, or zeros if its own record got a row.
+    """
+
+    height: int
+    keys: bytes
+    twins: bytes
+    roots: bytes
+
+    def roots_by_twin(self) -> dict[str, bytes]:
+        """Returns `roots` by `twins`."""
+        return {
+            twin_id.decode(): self.roots[at * _HASH_SIZE : (at + 1) * _HASH_SIZE]
+            for at, twin_id in enumerate(unpack_keys(self.twins))
+        }
+
+
+class Division(NamedTuple):
+    """A block's writes as they are stored.
+
+    Attributes:
+        summary: Its summary.
+        kept: The writes that get rows.
+        effort: What the block adds to a proof of a later height, where one batch of samples is 1.
+        new_series: How many series it began.
+    """
+
+    summary: Summary
+    kept: Writes
+    effort: int
+    new_series: int = 0
+
+
+def undivided(height: int, writes: Writes) -> Division:
+    """Returns the division that keeps every write."""
+    keys = in_state_tree(writes)
+    return Division(
+        Summary(height, pack_keys(keys), b"", b""), writes, 1 + _LEAF_EFFORT * len(keys)
+    )
+
+
+def divide(connection: Connection, height: int, writes: Writes) -> Division:
+    """Leaves out the passing writes of a block whose history is stored."""
+    has_samples = any(key.startswith(TELEMETRY) for key in writes)
+    if not has_samples or not (roots := _passing_twins(connection, height, writes)):
+        return undivided(height, writes)
+    kept: dict[bytes, bytes | None] = {}
+    hours: list[bytes] = []
+    for key, raw in writes.items():
+        root = roots.get(key.split(b"/", 2)[1]) if key.startswith(PASSING) else None
+        if root is None or (root is ZERO_HASH and key.startswith(TWINS)):
+            kept[key] = raw
+        elif key[_HOUR_MARK] == b"T" and key.startswith(TOTALS):
+            hours.append(key)
+    ((transactions, updates, samples),) = query_rows(connection, _COUNTS, (height,))
+    summary, _, effort, _ = undivided(height, kept)
+    new_hours, new_series = _count_new(hours, writes)
+    effort += len(hours) + updates + samples // _SAMPLES_IN_ONE_EFFORT
+    effort += _TRANSACTION_EFFORT * transactions + _LEAF_EFFORT * new_hours
+    in_order = b"".join([roots[twin_id] for twin_id in sorted(roots)])
+    summary = summary._replace(twins=pack_keys(roots), roots=in_order)
+    return Division(summary, kept, effort, new_series)
+
+
+def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[bytes, bytes]:
+    """Returns the twins whose series only signed samples changed, with `Summary.roots`."""
+    kinds, generated = defaultdict[TwinId, set[str]](set), set[TwinId]()
+    for twin_id, kind, authors, approval in query_rows(connection, _UPDATES, (height,)):
+        kinds[twin_id].add(kind)
+        if kind == RECORDED and (approval or is_rule_version(authors)):
+            generated.add(twin_id)
+    roots = {}
+    for twin_id, of_twin in kinds.items():
+        if RECORDED in of_twin and twin_id not in generated and not of_twin & _CHANGING_SERIES:
+            raw = writes.get(twin_key(twin_id)) if len(of_twin) == 1 else None
+            root = ZERO_HASH if raw is None else TwinRecord.decode(twin_id, raw).property_root
+            roots[twin_id.encode()] = root
+    return roots
+
+
+def _count_new(hours: Sequence[bytes], writes: Writes) -> tuple[int, int]:
+    """Returns about how many of the written hours are new, and how many of their series."""
+    new_hours = new_series = 0
+    for key in hours:
+        hour = PeriodRecord.decode(writes[key] or b"")
+        if hour.first_version == hour.last_version:
+            new_hours += 1
+            raw = writes.get(TELEMETRY + key[len(TOTALS) : key.rindex(b"/")])
+            new_series += raw is not None and SeriesSpan.decode(raw).samples == hour.samples
+    return new_hours, new_series
+
+
+def summaries(connection: Connection, heights: range) -> Iterator[Summary]:
+    """Yields the summaries of some heights. Blocks that release 1.1.0 stored have none."""
+    start = heights.start
+    while start < heights.stop:
+        page: Sequence[Any] = query_rows(connection, _SUMMARIES, (start, heights.stop))
+        yield from map(Summary._make, page)
+        start = page[-1][0] + 1 if len(page) == PAGE_KEYS else heights.stop
+
+
+def in_state_tree(keys: Iterable[bytes]) -> list[bytes]:
+    """Returns those keys that are leaves of the state tree."""
+    return [key for key in keys if not key.startswith(OUTSIDE_STATE_TREE)]
+
+
+def pack_keys(keys: Collection[bytes]) -> bytes:
+    """Returns keys in order, compressed. No key has a zero byte."""
+    return zlib.compress(b"\0".join(sorted(keys)), 1) if keys else b""
+
+
+def unpack_keys(packed: bytes) -> list[bytes]:
+    """Returns the keys again, or raises DATA_DAMAGED."""
+    try:
+        return zlib.decompress(packed).split(b"\0") if packed else []
+    except (zlib.error, TypeError):
+        raise LedgerError(Code.DATA_DAMAGED, "a list of keys") from None
