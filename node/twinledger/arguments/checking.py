@@ -29,7 +29,8 @@ def checked(function: Callable[Parameters, Result]) -> Callable[Parameters, Resu
         return function(*signature().check(args, kwargs), **kwargs)
 
     async def call_when_awaited(*args: Any, **kwargs: Any) -> Any:
-        return await call(*args, **kwargs)
+        running: Any = function(*signature().check(args, kwargs), **kwargs)
+        return await running
 
     wrapper = call_when_awaited if inspect.iscoroutinefunction(function) else call
     return cast("Callable[Parameters, Result]", functools.wraps(function)(wrapper))

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from enum import Enum
-from functools import partial
+from functools import lru_cache, partial
 from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NewType, Protocol, TypeAlias, Union, get_args, get_origin
@@ -46,6 +46,8 @@ class Escaped:
 
 UNCHECKED: Final = "unchecked"
 """Marks an `Annotated` type, such as a recursive one, that the function checks itself."""
+_NAMES_REMEMBERED: Final = 64
+"""For each parameter. A stream of samples repeats its twin and its few series."""
 READ_LATER: Final = "read later"
 """Marks an `Annotated` iterable that may be endless; the function checks each item it reads."""
 
@@ -151,7 +153,8 @@ def _marked(annotation: Any, mark: Any) -> _Form:
     if mark == READ_LATER:
         return replace(form, content=_unchanged)
     if isinstance(mark, Escaped):
-        return replace(form, content=lambda name: name and mark.escape(_text(name)))
+        remembering = lru_cache(_NAMES_REMEMBERED, typed=True)
+        return replace(form, content=remembering(lambda name: name and mark.escape(_text(name))))
     is_range = isinstance(mark, Between) and annotation in (int, float)
     invariant(is_range, f"the mark {mark!r} on {annotation!r} cannot be checked")
     description = f"{form.description} ({mark.unit})" if mark.unit else form.description

@@ -15,7 +15,7 @@ from typing import Annotated, Any, ClassVar, Final, TypeAlias
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
 from twinledger.client.wire import PropertyValue, Value, from_message, to_message
-from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, stated_microseconds
+from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, microseconds, stated_microseconds
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
@@ -29,6 +29,7 @@ Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
 
 _INTS: Final = range(-(2**63), 2**63)
 _EXACT_AS_DOUBLE: Final = 2**53
+_DOUBLES: Final = frozenset({float})
 _NUMBERS: Final = frozenset({int, float})
 
 
@@ -163,6 +164,11 @@ def sample_of(time: Any, value: Any) -> tuple[int, PropertyValue]:
         LedgerError: BAD_REQUEST, BAD_SAMPLE_TIME, BAD_VALUE, NOT_FINITE, SAMPLE_TOO_LARGE or
             VALUE_TOO_DEEP.
     """
+    if type(value) is float and abs(value) <= SAMPLE_MAGNITUDE_MAX:  # as nearly all are
+        is_aware = type(time) is datetime and time.tzinfo is not None
+        time_us = microseconds(time) if is_aware else time
+        if type(time_us) is int and SECONDS_OR_MILLISECONDS.stop <= time_us < CALENDAR_END_US:
+            return time_us, value
     return _time_us(time), _value(value)
 
 
@@ -231,6 +237,19 @@ def in_order_of_time(samples: Samples) -> Samples:
     return checked_samples([times_us[each] for each in order], [values[each] for each in order])
 
 
+def are_batches_of_one_hour(columns: Iterable[Samples]) -> bool:
+    """Returns whether all have samples of the same hour, and `cut_into_batches` would cut none."""
+    hours = set[int]()
+    for each in columns:
+        times_us = each.times_us
+        if len(times_us) != 1:
+            if not (times_us and times_us == sorted(times_us) and _column_name(each.values)):
+                return False
+            hours.add(times_us[-1] // HOUR_US)
+        hours.add(times_us[0] // HOUR_US)
+    return len(hours) == 1
+
+
 def cut_into_batches(samples: Samples) -> Iterator[Samples]:
     """Cuts at each full hour, where time steps back, and where values need another column."""
     times_us = samples.times_us
@@ -257,12 +276,14 @@ def _cut_by_column(samples: Samples) -> Iterator[Samples]:
 def _column_name(values: list[Any]) -> str | None:
     """Returns the column of a batch that holds all these values exactly, if there is one."""
     types = set(map(type, values))
+    if types == _DOUBLES:
+        return "doubles"
     if types == _NUMBERS:
         ints = [each for each in values if type(each) is int]
         return "doubles" if max(map(abs, ints)) <= _EXACT_AS_DOUBLE else None
     if types.isdisjoint(_NUMBERS):
         return "values"
-    return None if len(types) > 1 else "ints" if int in types else "doubles"
+    return None if len(types) > 1 else "ints"
 
 
 def batch_message(series: str, samples: Samples) -> telemetry_pb2.Batch:

@@ -4,9 +4,10 @@ A connector turns what it receives into readings and puts them into an `Outbox`,
 into the ledger once. docs/connectors/own.md shows how to write one.
 
 Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``store`` (its file),
-``delivery`` (from the file to the ledger), ``turns`` (what is sent first), ``screening`` (what is
-not sent), ``history`` (what became of a stored transaction) and ``problems`` (each is reported
-once); beside them ``fitting`` and ``metrics``. ``mqtt/`` is a connector that stands on them.
+``delivery`` (from the file to the ledger), ``backlog`` (which rows a round takes), ``turns`` (what
+is sent first), ``screening`` (what is not sent), ``history`` (what became of a stored transaction)
+and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` is a
+connector that stands on them.
 """
 
 from twinledger.connectors.outbox import Outbox

@@ -37,13 +37,14 @@ from twinledger.client.internal.writing import (
     times_of,
     writer_of,
 )
+from twinledger.connectors.backlog import Backlog
 from twinledger.connectors.fitting import fitted, model_to_fit
 from twinledger.connectors.history import settled_height
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
-from twinledger.connectors.turns import Group, Turns, by_subject, in_order, in_step
+from twinledger.connectors.turns import Group, Turns, by_subject
 from twinledger.inputs.fitting import Slot
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger.canonical import Timestamp, decode
@@ -54,8 +55,6 @@ _Result = TypeVar("_Result")
 
 LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""
-_ROUND_ROWS_MAX: Final = 20_000
-_ROUND_BYTES_MAX: Final = 8 * 2**20
 _LOGGED_MAX: Final = 1024
 _QUIET_SECONDS: Final = 60.0
 """How long a series must have been free of rejections for its problem to end."""
@@ -91,6 +90,7 @@ class Delivery(Courier):
         self._problems = problems
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
+        self._backlog = Backlog(store, self._turns, one_by_one)
         self._is_untyped, self._screening = is_untyped, Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._is_searching = False
@@ -104,17 +104,17 @@ class Delivery(Courier):
         """Has the next round try the paused series too."""
         self._turns.end_pauses()
 
-    async def send_round(self, ledger: Ledger) -> bool:
-        """Sends the oldest rows, and returns whether more may be due at once.
+    async def send_round(self, ledger: Ledger, due_id: int) -> bool:
+        """Sends some of the rows up to an id, and returns whether more of them may wait.
 
         Raises:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
         self._ledger, self._writer = ledger, writer_of(ledger)
         with redirected(self._log_once):  # as an error, a warning would stop the readings
-            return await self._send_round(ledger)
+            return await self._send_round(ledger, due_id)
 
-    async def _send_round(self, ledger: Ledger) -> bool:
+    async def _send_round(self, ledger: Ledger, due_id: int) -> bool:
         if pending := await self._on_disk(self._store.pending):
             transaction, self._height, self._rows = pending
             with suppress(Rejected, Expired):  # its rows are still queued
@@ -125,7 +125,7 @@ class Delivery(Courier):
             self._writer.planner.models.forget()
             self._problems.resolve(_REJECTED)
             self.end_pauses()
-        rows, is_backlog = await self._due_rows()
+        rows, is_backlog = await self._on_disk(self._backlog.next_rows, due_id)
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
@@ -136,27 +136,17 @@ class Delivery(Courier):
             ids = {row.id for row in absent}
             rows = [row for row in rows if row.id not in ids]
         self._divider.begin_flush()
-        groups = self._turns.begin_round(rows)
+        had_rejections = bool(self._turns.rejected)
+        groups = self._turns.begin_round(rows, is_backlog=is_backlog)
         for group in groups:
             await self._send_group(ledger, group, unless_late=unless_late)
             for subject in by_subject(group.rows).keys() - self._turns.rejected:
                 self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
-        return is_backlog or sum(len(group.rows) for group in groups) < len(rows)
-
-    async def _due_rows(self) -> tuple[list[Row], bool]:
-        """Returns the oldest rows, and whether more wait. Then each known subject gets a share."""
-        paused, limits = self._turns.paused(), (_ROUND_ROWS_MAX, _ROUND_BYTES_MAX)
-        rows = await self._on_disk(self._store.oldest, *limits, paused)
-        if len(rows) < _ROUND_ROWS_MAX and sum(row.size for row in rows) < _ROUND_BYTES_MAX:
-            return rows, False
-        known = [subject for subject in self._turns.recorded if subject not in paused]
-        rows = in_order(rows + await self._on_disk(self._store.shares, *limits, known))
-        last = {
-            subject: own[-1].id
-            for subject, own in by_subject(rows).items()
-            if own[0].kind == Kind.SAMPLE and subject in self._turns.recorded
-        }
-        return in_step(rows, await self._on_disk(self._store.following, last)), True
+        if sum(len(group.rows) for group in groups) == len(rows):
+            return is_backlog
+        untried = {row.twin for row in rows} - {row.twin for it in groups for row in it.rows}
+        self._backlog.put_back(untried, is_flood=had_rejections and bool(self._turns.rejected))
+        return True
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
         limits = self._writer.session.limits
@@ -323,14 +313,14 @@ class Delivery(Courier):
     async def _without_invalid(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
         """Sets aside the rows that this ledger's limits or time rule out; returns the others."""
         invalid: dict[tuple[str, Code], tuple[LedgerError, list[Row]]] = {}
-        checked, others = set[str](), []
+        checked, others = set[tuple[str, str]](), []
         for row in rows:
             try:
-                _check(row, limits, now_us, is_first=row.subject not in checked)
+                _check(row, limits, now_us, is_first=(row.kind, row.name) not in checked)
             except LedgerError as error:
                 invalid.setdefault((row.subject, error.code), (error, []))[1].append(row)
             else:
-                checked.add(row.subject)
+                checked.add((row.kind, row.name))
                 others.append(row)
         for reason, of_subject in invalid.values():
             await self._reject(of_subject, reason)

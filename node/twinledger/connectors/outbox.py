@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
-from twinledger.client import Identity, Profile, PropertyValue, Value, connect
+from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.client.internal.writing import consenting, from_message, to_message
 from twinledger.connectors.delivery import LEDGER, Delivery
@@ -34,7 +34,14 @@ _TIMEOUT_SECONDS: Final = 10.0
 """How long the ledger may be silent before that is a problem."""
 _TICK_SECONDS: Final = 1.0
 """The pause after a failure, and between two looks at what no caller announces."""
+_BEHIND_SECONDS: Final = 60.0
+"""How long it may send without a break before that is a problem, unless it collects for longer."""
 _OUTBOX: Final = "the outbox"
+_BACKLOG: Final = "the backlog"
+_HOW_TO_KEEP_UP: Final = (
+    "If the number does not fall, raise max_age_seconds or send fewer readings. They wait in the"
+    " outbox, and at their source once it is full."
+)
 
 
 class _Put(NamedTuple):
@@ -93,7 +100,11 @@ class Outbox:
         self._max_bytes, self._max_age_seconds, self._is_public = max_bytes, max_age_seconds, public
         self._puts = deque[_Put]()
         self._due_at = 0.0
-        """When the next round of sending begins, by the monotonic clock."""
+        """When all stored rows become due, by the monotonic clock."""
+        self._due_id = 0
+        """The rows up to this one are sent without a break. Later ones are being collected."""
+        self._is_hurried = False
+        """Whether the next round begins at once."""
         self._wake_writer, self._wake_sender = asyncio.Event(), asyncio.Event()
         self._progress = asyncio.Event()
         """Set and replaced after each round, and when the outbox stops."""
@@ -133,6 +144,7 @@ class Outbox:
             )
             self._store = await asyncio.wrap_future(opening)
             self._marks = await self._on_disk(self._store.marks)
+            await self._make_all_due()
             self._delivery = Delivery(
                 self._store, self._on_disk, self.problems, self._one_by_one, self._is_untyped
             )
@@ -202,14 +214,14 @@ class Outbox:
             self._require_running()
             if await self._on_disk(self._store.is_settled, last_id):
                 return
-            self._hurry()
+            self._hurry(last_id)
             await progress.wait()
 
     async def retry(self, *, uncertain: bool = False) -> int:
         """Queues the rejected readings again, and returns their number; see `request_retry`."""
         self._require_running()
         count = await self._on_disk(lambda: request_retry(self._path, uncertain=uncertain))
-        self._hurry()
+        self._hurry(await self._on_disk(self._store.last_id))
         return count
 
     def _require_running(self) -> None:
@@ -219,10 +231,14 @@ class Outbox:
     async def _on_disk(self, method: Callable[..., _Result], /, *arguments: Any) -> _Result:
         return await asyncio.wrap_future(self._thread.submit(method, *arguments))
 
-    def _hurry(self) -> None:
+    def _hurry(self, last_id: int) -> None:
         self._delivery.end_pauses()
-        self._due_at = 0.0
+        self._due_id, self._is_hurried = max(self._due_id, last_id), True
         self._wake_sender.set()
+
+    async def _make_all_due(self) -> None:
+        self._due_at = time.monotonic() + max(self._max_age_seconds, _TICK_SECONDS)
+        self._due_id = await self._on_disk(self._store.last_id)
 
     async def _write(self) -> None:
         """Stores the calls that wait, many in one commit."""
@@ -237,7 +253,7 @@ class Outbox:
             if self._puts:
                 detail = f"{self._store.status.waiting:,} readings wait"
                 self.problems.report(_OUTBOX, LedgerError(Code.OUTBOX_FULL, detail))
-                self._hurry()
+                self._hurry(await self._on_disk(self._store.last_id))
             await self._wake_writer.wait()
 
     def _next_puts(self, room: int) -> list[_Put]:
@@ -281,18 +297,31 @@ class Outbox:
                     timeout_seconds=_TIMEOUT_SECONDS,
                 ) as ledger:
                     while True:
-                        self._due_at = time.monotonic() + max(self._max_age_seconds, _TICK_SECONDS)
-                        if await self._delivery.send_round(ledger):
-                            self._due_at = 0.0
-                        self.problems.resolve(LEDGER)
-                        self._announce_progress()
+                        await self._send_due(ledger)
                         await self._until_due()
             except LedgerError as error:
                 self._announce_progress()
                 await self._pause_after(error)
 
+    async def _send_due(self, ledger: Ledger) -> None:
+        """Sends rounds until nothing is due, and reports if that takes long."""
+        begun_at, has_more = time.monotonic(), True
+        while has_more:
+            if time.monotonic() >= self._due_at:
+                await self._make_all_due()
+            self._is_hurried = False
+            has_more = await self._delivery.send_round(ledger, self._due_id)
+            self.problems.resolve(LEDGER)
+            if not has_more:
+                self.problems.resolve(_BACKLOG)
+            elif time.monotonic() - begun_at > max(_BEHIND_SECONDS, self._max_age_seconds):
+                detail = f"more have come than it takes, and {self._store.status.waiting:,} wait"
+                error = LedgerError(Code.READINGS_DELAYED, detail, next_step=_HOW_TO_KEEP_UP)
+                self.problems.report(_BACKLOG, error)
+            self._announce_progress()
+
     async def _until_due(self) -> None:
-        while (seconds := self._due_at - time.monotonic()) > 0:
+        while not self._is_hurried and (seconds := self._due_at - time.monotonic()) > 0:
             self._wake_sender.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(seconds):

@@ -82,6 +82,11 @@ class Row(NamedTuple):
         return operations.answer_command(self.twin, self.name, self.time_us, result, error=error)
 
 
+def twin_of(subject: str) -> str:
+    """Returns the twin's id in a row's subject."""
+    return subject.rpartition(" ")[2]
+
+
 @checked_fields
 @dataclass(frozen=True, slots=True)
 class Reading:

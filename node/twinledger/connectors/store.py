@@ -63,6 +63,7 @@ CREATE TABLE seen (id INTEGER PRIMARY KEY, digest BLOB UNIQUE);
 CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
 """
 _AMONG: Final = "IN (SELECT value FROM json_each(?))"
+_ID_MAX: Final = 2**63 - 1
 _RETRY_REJECTED: Final = 1
 _RETRY_UNCERTAIN: Final = 2
 
@@ -285,17 +286,31 @@ class Store:
                 else:
                     execute("INSERT OR REPLACE INTO marks VALUES (?, ?)", (key, value))
 
-    def oldest(self, count_max: int, bytes_max: int, without: Collection[str]) -> list[Row]:
-        """Returns the oldest rows of the queue, but none of the subjects in `without`."""
+    def oldest(
+        self, count_max: int, bytes_max: int, without: Collection[str], last_id: int = _ID_MAX
+    ) -> list[Row]:
+        """Returns the oldest rows up to an id, but none of the subjects in `without`."""
         condition = f"{_SUBJECT} NOT {_AMONG}"
-        return self._first(condition, json.dumps([*without]), count_max, bytes_max)
+        return self._first(condition, json.dumps([*without]), last_id, count_max, bytes_max)
 
-    def shares(self, count_max: int, bytes_max: int, subjects: Collection[str]) -> list[Row]:
+    def subjects(self, count_max: int) -> list[str]:
+        """Returns subjects that have rows. Each costs one look into the index."""
+        query = f"""WITH RECURSIVE listed (subject) AS (
+            SELECT '' UNION ALL
+            SELECT (SELECT {_SUBJECT} FROM queue WHERE {_SUBJECT} > subject ORDER BY 1 LIMIT 1)
+            FROM listed WHERE subject IS NOT NULL LIMIT ? + 1
+        ) SELECT subject FROM listed WHERE subject != ''"""
+        with _typed_errors(self._path):
+            return [subject for (subject,) in self._database.execute(query, (count_max,))]
+
+    def shares(
+        self, count_max: int, bytes_max: int, subjects: Collection[str], last_id: int
+    ) -> list[Row]:
         """Returns the oldest rows of each subject: an equal share, or one, while there is room."""
         rows, count = list[Row](), max(len(subjects), 1)
         share = 1 + count_max // count, bytes_max // count
         for subject in subjects:
-            rows += (own := self._first(f"{_SUBJECT} = ?", subject, *share))
+            rows += (own := self._first(f"{_SUBJECT} = ?", subject, last_id, *share))
             if (bytes_max := bytes_max - sum(row.size for row in own)) <= 0:
                 break
         return rows
@@ -307,11 +322,13 @@ class Store:
             rows = (self._database.execute(query, each).fetchall() for each in last_ids.items())
             return [Row._make(row) for each in rows for row in each]
 
-    def _first(self, condition: str, value: str, count_max: int, bytes_max: int) -> list[Row]:
-        query = f"SELECT {_ROW} FROM queue WHERE {condition} ORDER BY id LIMIT ?"
+    def _first(
+        self, condition: str, value: str, last_id: int, count_max: int, bytes_max: int
+    ) -> list[Row]:
+        query = f"SELECT {_ROW} FROM queue WHERE {condition} AND id <= ? ORDER BY id LIMIT ?"
         rows = []
         with _typed_errors(self._path), closing(self._database.cursor()) as cursor:
-            for row in map(Row._make, cursor.execute(query, (value, count_max))):
+            for row in map(Row._make, cursor.execute(query, (value, last_id, count_max))):
                 rows.append(row)
                 if (bytes_max := bytes_max - row.size) <= 0:
                     break

@@ -22,7 +22,7 @@ _TRANSACTIONS_MAX: Final = 16
 """The most rows of one subject in a round, where each may need a transaction of its own."""
 _PAUSE_SECONDS_MIN: Final = 2.0
 _PAUSE_SECONDS_MAX: Final = 300.0
-_SUBJECTS_MAX: Final = 100_000
+SUBJECTS_MAX: Final = 100_000
 
 
 class _Pause(NamedTuple):
@@ -52,7 +52,7 @@ class Turns:
         self._pauses: dict[str, _Pause] = {}
         """The subjects whose latest turn had a rejection."""
         self._violating = set[str]()
-        """The twins of which a rule has rejected a sample in the latest round."""
+        """The twins of which a rule has rejected a sample in their latest turn."""
         self._new_subjects_max = _NEW_SUBJECTS_MIN
         self._has_more_new = False
 
@@ -70,13 +70,15 @@ class Turns:
         new = [row for row in rows if row.subject not in self.recorded] if self.rejected else []
         return new if len(by_subject(new)) > _NEW_SUBJECTS_MIN else []
 
-    def begin_round(self, rows: Sequence[Row]) -> list[Group]:
+    def begin_round(self, rows: Sequence[Row], *, is_backlog: bool = False) -> list[Group]:
         """Returns the groups to send, in their order. Rows that are in none stay in the queue."""
-        is_growing = self._has_more_new and not self.rejected
-        self._new_subjects_max = 2 * self._new_subjects_max if is_growing else _NEW_SUBJECTS_MIN
         is_calm, violating = not self.rejected, self._violating
+        if is_calm and self._has_more_new:
+            self._new_subjects_max *= 2
+        elif not (is_calm and is_backlog):
+            self._new_subjects_max = _NEW_SUBJECTS_MIN
         self.rejected.clear()
-        self._violating = set()
+        self._violating = violating - {row.twin for row in rows} if is_backlog else set()
         subjects = by_subject(rows)
         new = [subject for subject in subjects if subject not in self.recorded]
         self._has_more_new = len(new) > self._new_subjects_max
@@ -112,7 +114,7 @@ class Turns:
             self.recorded[subject] = None
             if self._pauses.pop(subject, None) and subject in self.rejected:
                 self._pause(subject)
-        while len(self.recorded) > _SUBJECTS_MAX:
+        while len(self.recorded) > SUBJECTS_MAX:
             del self.recorded[next(iter(self.recorded))]
 
     def note_rejected(self, row: Row, *, is_by_rule: bool = False) -> None:
@@ -127,7 +129,7 @@ class Turns:
         previous = self._pauses.pop(subject, _Pause(0, 0)).seconds
         seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
         self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
-        if len(self._pauses) > _SUBJECTS_MAX:
+        if len(self._pauses) > SUBJECTS_MAX:
             del self._pauses[next(iter(self._pauses))]
 
 

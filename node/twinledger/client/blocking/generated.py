@@ -124,6 +124,22 @@ class SyncBatcher:
     def __exit__(self, *exception: object) -> None:
         self._thread.run(self._async.__aexit__(*exception))
 
+    @property
+    def waiting(self) -> int:
+        """The number of samples that are collected or being sent.
+
+        See `Batcher.waiting`.
+        """
+        return self._async.waiting
+
+    @property
+    def slowed_seconds(self) -> float:
+        """How long its buffer has been full in all. It grows if the ledger cannot keep up.
+
+        See `Batcher.slowed_seconds`.
+        """
+        return self._async.slowed_seconds
+
     def add(
         self, twin_id: TwinName, series: PathName, value: Value, at: Time | None = None
     ) -> None:

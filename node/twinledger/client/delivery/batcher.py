@@ -6,11 +6,12 @@ checks is either recorded or named by a `RecordingError`.
 """
 
 import asyncio
+import logging
 import math
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Self
+from typing import Final, Self
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Time
@@ -20,13 +21,22 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.delivery.recording import Recorder, Unrecorded
 from twinledger.client.plans.writer import Writer
-from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
+from twinledger.client.samples import Pairs, Samples, checked_samples, sample_of, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.client.wire import Value
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
+
+_LONG_WAIT_SECONDS: Final = 10.0
+"""A longer wait than this default is meant to save costs."""
+_CHEAP_SAMPLES: Final = 100
+"""With so many samples of each series in a send, waiting longer saves little."""
+_SLOWED_SECONDS: Final = 10.0
+"""How long a full buffer may have held up callers before that is logged. It then doubles."""
+
+_logger = logging.getLogger(__name__)
 
 
 @checked_methods
@@ -56,6 +66,7 @@ class Batcher:
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds
         self._buffer: dict[str, dict[str, Samples]] = {}
+        self._checked_series = set[str]()
         self._due_at = math.inf
         """When the buffer is sent at the latest, by the monotonic clock."""
         self._added = self._taken = self._settled = 0
@@ -64,6 +75,20 @@ class Batcher:
         self._task: asyncio.Task[None] | None = None
         self._is_open = False
         self._stopped: LedgerError | None = None
+        self._full_since: float | None = None
+        self._slowed_seconds, self._slowed_seconds_max = 0.0, _SLOWED_SECONDS
+        self._may_advise = _LONG_WAIT_SECONDS < max_age_seconds < math.inf
+
+    @property
+    def waiting(self) -> int:
+        """The number of samples that are collected or being sent."""
+        return self._added - self._settled
+
+    @property
+    def slowed_seconds(self) -> float:
+        """How long its buffer has been full in all. It grows if the ledger cannot keep up."""
+        since = self._full_since
+        return self._slowed_seconds + (0.0 if since is None else time.monotonic() - since)
 
     async def __aenter__(self) -> Self:
         if self._task is not None:
@@ -95,11 +120,13 @@ class Batcher:
             time_us, checked = sample_of(self._now_us() if at is None else at, value)
         except LedgerError as error:
             raise LedgerError(error.code, f"value of {series}: {error.detail}") from None
-        self._recorder.check_samples(series, time_us, (checked,))
+        if time_us > self._begun_us or type(checked) is not float:
+            self._recorder.check_samples(series, time_us, (checked,))
         samples = self._samples_of(twin_id, series)
         samples.times_us.append(time_us)
         samples.values.append(checked)
-        await self._after_adding(1)
+        if self._note_added(1):
+            await self._wait_until(self._has_room)
 
     async def record(self, twin_id: TwinName, samples: Mapping[PathName, Pairs]) -> None:
         """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`."""
@@ -110,7 +137,8 @@ class Batcher:
             buffered = self._samples_of(twin_id, series)
             buffered.times_us += more.times_us
             buffered.values += more.values
-        await self._after_adding(sum(map(len, by_series.values())))
+        if self._note_added(sum(map(len, by_series.values()))):
+            await self._wait_until(self._has_room)
 
     async def flush(self) -> None:
         """Returns once all samples added so far are in a block.
@@ -130,20 +158,50 @@ class Batcher:
             raise LedgerError(Code.BAD_REQUEST, detail)
 
     def _samples_of(self, twin_id: str, series: str) -> Samples:
-        if series not in self._buffer.get(twin_id, ()):
+        of_twin = self._buffer.get(twin_id)
+        if of_twin is None or series not in self._checked_series:
             self._recorder.check_names(twin_id, series)
-            self._buffer.setdefault(twin_id, {})[series] = Samples()
-        return self._buffer[twin_id][series]
+            self._checked_series.add(series)
+            of_twin = self._buffer.setdefault(twin_id, {})
+        if (samples := of_twin.get(series)) is None:
+            samples = of_twin[series] = checked_samples([], [])
+        return samples
 
-    async def _after_adding(self, count: int) -> None:
+    def _note_added(self, count: int) -> bool:
+        """Returns whether the caller has to wait, or to hear of a failure."""
         if self._added == self._taken:
             self._begun_us = self._time.now_us
             to_full_hour = (HOUR_US - self._now_us() % HOUR_US) / 1e6
             self._send_by(time.monotonic() + min(self._max_age_seconds, to_full_hour))
         self._added += count
-        if not self._has_room():
-            self._send_by(-math.inf)
-        await self._wait_until(self._has_room)
+        if self._has_room():
+            return self._stopped is not None or self._recorder.has_rejections
+        if self._full_since is None:
+            self._full_since = time.monotonic()
+        self._send_by(-math.inf)
+        return True
+
+    def _note_full(self) -> None:
+        """Logs what a full buffer costs. A warning could be made an error, and stop the samples."""
+        self._slowed_seconds, self._full_since = self.slowed_seconds, None
+        count, width = self._added - self._taken, sum(map(len, self._buffer.values()))
+        if self._slowed_seconds >= self._slowed_seconds_max:
+            self._slowed_seconds_max = 2 * self._slowed_seconds
+            _logger.warning(
+                "Samples come faster than the ledger takes them, so the batcher has made its"
+                " callers wait for %.0f s. It drops nothing. Add fewer, or raise max_samples.",
+                self._slowed_seconds,
+            )
+        is_early = self._time.now_us - self._begun_us < self._max_age_seconds * 1e6
+        if self._may_advise and is_early and count < _CHEAP_SAMPLES * width:
+            self._may_advise = False
+            _logger.warning(
+                "The batcher sends before max_age_seconds: it is full with %d samples of %d series."
+                " To save the cost, set max_samples above the number that arrive in %g s.",
+                count,
+                width,
+                min(self._max_age_seconds, HOUR_US / 1e6),
+            )
 
     def _now_us(self) -> int:
         return platform.now_us() + self._skipped_us()
@@ -179,8 +237,11 @@ class Batcher:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(seconds, HOUR_US / 1e6)):
                         await self._wake_sender.wait()
+            if self._full_since is not None:
+                self._note_full()
             self._recorder.enqueue(self._buffer)
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf
+            self._checked_series.clear()
             self._wake_callers.set()
             await self._recorder.hold_back_history(self._begun_us - OLD_US)
             await self._recorder.send_around_rejections()

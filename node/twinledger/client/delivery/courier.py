@@ -19,7 +19,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.delivery.dividing import Divider, Part
 from twinledger.client.delivery.lateness import StoredTimes, dated_twin
 from twinledger.client.delivery.loads import (
-    PER_BLOCK,
+    SAMPLES_PER_BLOCK,
     Batch,
     Change,
     Load,
@@ -41,7 +41,7 @@ from twinledger.ledger.errors import Code, suppress_codes
 class Courier(ABC):
     """Delivers the loads of one sender, which says how to send one and what to do with the rest."""
 
-    _per_block: ClassVar[int] = PER_BLOCK
+    _per_block: ClassVar[int] = SAMPLES_PER_BLOCK
     _writer: Writer
 
     def __init__(self, timeout_seconds: float | None) -> None:

@@ -13,13 +13,22 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.delivery.dividing import Part, Series, Times, by_series, by_time
 from twinledger.client.operations import Operation
-from twinledger.client.samples import Samples, batch_message, checked_samples, cut_into_batches
+from twinledger.client.samples import (
+    Samples,
+    are_batches_of_one_hour,
+    batch_message,
+    checked_samples,
+    cut_into_batches,
+)
 from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.v1 import telemetry_pb2
 
 PER_BLOCK: Final = 4
 """A transaction takes at most a quarter of a block's work, so that others' are not held up."""
+SAMPLES_PER_BLOCK: Final = 2
+"""Samples are packed up to half of it, since their rules may take the other half. One sender's
+transaction is alone in its block, and each block has a fixed cost."""
 _SAMPLE_BYTES: Final = 18
 """The most that a time and a number take in a batch, until the year 4000."""
 _SERIES_WORK: Final = 550
@@ -63,6 +72,8 @@ class Change(NamedTuple):
 
 
 Load: TypeAlias = Sequence[Batch | Change]
+_Costs: TypeAlias = dict[tuple[str, int, int, int, int], Cost]
+"""The cost of batches of numbers, by all that it depends on. A wide plant has few of them."""
 
 
 def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[list[Batch]]:
@@ -72,7 +83,7 @@ def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[l
 
 
 def packed(
-    whole: Iterable[list[Batch]], limits: Limits, per_block: int = PER_BLOCK
+    whole: Iterable[list[Batch]], limits: Limits, per_block: int = SAMPLES_PER_BLOCK
 ) -> Iterator[list[Batch]]:
     """Packs whole stretches into loads."""
     items = ((each[0].twin_id, total(it.cost for it in each), each) for each in whole)
@@ -84,12 +95,14 @@ def stretches(runs: Iterable[Run], limits: Limits) -> Iterator[list[Batch]]:
 
     A series may have only one of the runs.
     """
-    by_twin: dict[str, list[Iterator[Run]]] = {}
+    by_twin: dict[str, list[Run]] = {}
     for run in runs:
-        by_twin.setdefault(run.twin_id, []).append(_by_hour(run))
-    for columns in by_twin.values():
-        for of_hour in in_hours(columns):
-            yield from _fitted(of_hour, limits)
+        by_twin.setdefault(run.twin_id, []).append(run)
+    costs: _Costs = {}
+    for own in by_twin.values():
+        is_uncut = are_batches_of_one_hour([each.samples for each in own])
+        for of_hour in [own] if is_uncut else in_hours(map(_by_hour, own)):
+            yield from _fitted(of_hour, limits, costs)
 
 
 def in_hours(columns: Iterable[Iterable[Run]]) -> Iterator[list[Run]]:
@@ -109,16 +122,16 @@ def _by_hour(run: Run) -> Iterator[Run]:
         yield Run(run.twin_id, run.series, samples, run.sources[start:end])
 
 
-def _fitted(runs: list[Run], limits: Limits) -> Iterator[list[Batch]]:
+def _fitted(runs: list[Run], limits: Limits, costs: _Costs) -> Iterator[list[Batch]]:
     """Cuts a twin's runs of one hour by time, until each stretch fits a transaction."""
     room, width = Room.of(limits, per_block=PER_BLOCK), len({each.series for each in runs})
     if width * _SERIES_WORK > room.work // 2:  # else very few rows would fit
         room = Room.of(limits, per_block=PER_BLOCK // 2)
-    room = room._replace(size=min(room.size, PACKED_BYTES_MAX))
-    size, work = sum(len(each.samples) for each in runs) * _SAMPLE_BYTES, 0
+    room = Room(min(room.size, PACKED_BYTES_MAX), room.work, room.operations)
+    size, work = sum([len(each.samples.values) for each in runs]) * _SAMPLE_BYTES, 0
     built: list[Batch] = []
     if size <= room.size:  # else the messages are not worth building
-        built = [_batch(each, limits) for each in runs]
+        built = [_batch(each, limits, costs) for each in runs]
         size, work = total(each.cost for each in built)
         if size <= room.size and work <= room.work:
             yield built
@@ -133,9 +146,16 @@ def _fitted(runs: list[Run], limits: Limits) -> Iterator[list[Batch]]:
         yield from stretches(part, limits)
 
 
-def _batch(run: Run, limits: Limits) -> Batch:
-    message = batch_message(run.series, run.samples)
-    return Batch(*run, message, Cost.of(_record(run.twin_id, [message]), limits))
+def _batch(run: Run, limits: Limits, costs: _Costs) -> Batch:
+    twin_id, series, samples, sources = run
+    message = batch_message(series, samples)
+    shape = series, len(twin_id), len(samples.values), len(message.doubles), message.ByteSize()
+    is_numeric = type(samples.values[0]) in (int, float)
+    if not (is_numeric and (cost := costs.get(shape))):
+        cost = Cost.of(_record(twin_id, [message]), limits)
+        if is_numeric:
+            costs[shape] = cost
+    return Batch(twin_id, series, samples, sources, message, cost)
 
 
 def _record(twin_id: str, batches: list[telemetry_pb2.Batch]) -> Operation:
@@ -147,15 +167,18 @@ def _record(twin_id: str, batches: list[telemetry_pb2.Batch]) -> Operation:
 
 def operations_of(load: Iterable[Batch | Change]) -> list[Operation]:
     """Returns the operations of a load. Neighbouring batches of one twin share one."""
-    operations, previous = list[Operation](), None
+    operations = list[Operation]()
+    record: telemetry_pb2.Record | None = None
     for each in load:
         if isinstance(each, Change):
             operations += each.operations
-        elif isinstance(previous, Batch) and previous.twin_id == each.twin_id:
-            operations[-1].record.batches.append(each.message)
-        else:
-            operations.append(_record(each.twin_id, [each.message]))
-        previous = each
+            record = None
+            continue
+        if record is None or record.twin_id != each.twin_id:
+            operations.append(Operation())
+            record = operations[-1].record
+            record.twin_id, append = each.twin_id, record.batches.append
+        append(each.message)
     return operations
 
 

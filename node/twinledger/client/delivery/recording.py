@@ -19,6 +19,7 @@ from twinledger.client.delivery.loads import (
     pack,
     times_of,
 )
+from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import TransactionReceipt
@@ -94,6 +95,8 @@ class Recorder(Courier):
         self._session = session
         self._writer = writer
         self._queue = deque[Load]()
+        self._built: dict[int, tuple[Load, list[Operation]]] = {}
+        """The loads that are not planned yet, by `id`. Several checks read their operations."""
         self._in_flight: SignedTransaction | None = None
         """The first of the queue, while it may take effect."""
         self._rejected: list[Unrecorded] = []
@@ -121,7 +124,17 @@ class Recorder(Courier):
 
     def enqueue(self, samples: Mapping[str, Mapping[str, Samples]]) -> None:
         """Queues checked samples, by twin and series."""
-        self._queue += pack(samples, self._session.limits)
+        for load in pack(samples, self._session.limits):
+            self._queue.append(load)
+            self._built[id(load)] = load, operations_of(load)
+
+    def _transactions(self) -> list[list[Operation]]:
+        return [operations for _, operations in self._built.values()]
+
+    async def _plan(self, load: Load) -> WritePlan:
+        built = self._built.pop(id(load), None)
+        operations = built[1] if built else operations_of(load)
+        return await self._writer.planner.fit(operations, self._timeout_seconds)
 
     async def record(
         self, twin_id: str, samples: Mapping[str, Samples], *, one_by_one: bool
@@ -135,9 +148,7 @@ class Recorder(Courier):
         later = [(twin_id, SERIES + it) for it in samples if samples[it] and it not in first]
         try:
             await self._writer.sender.disclosure.check_series(later, self._timeout_seconds)
-            await self._writer.planner.history.check(
-                [*map(operations_of, self._queue)], self._timeout_seconds
-            )
+            await self._writer.planner.history.check(self._transactions(), self._timeout_seconds)
         except LedgerError as error:
             raise self.give_up(error) from error
         if len(self._queue) > 1:
@@ -156,9 +167,8 @@ class Recorder(Courier):
         batches = [it for it in chain(*self._queue) if isinstance(it, Batch)]
         if all(each.samples.times_us[0] >= old_before_us for each in batches):
             return
-        transactions = [*map(operations_of, self._queue)]
         errors = await self._writer.planner.history.refusals(
-            transactions, old_before_us, self._timeout_seconds
+            self._transactions(), old_before_us, self._timeout_seconds
         )
         if not errors:
             return
@@ -172,11 +182,12 @@ class Recorder(Courier):
             self._rejected += [Unrecorded(twin_id, series, old, errors[twin_id])] if old else []
             kept.setdefault(twin_id, {})[series] = rest
         self._queue.clear()
+        self._built.clear()
         self.enqueue(kept)
 
     async def _warn(self) -> None:
         """Warns of the whole queue's repeated times, before any of it is signed."""
-        planner, every = self._writer.planner, operations_of(chain(*self._queue))
+        planner, every = self._writer.planner, [*chain(*self._transactions())]
         planner.announce(await planner.of_values(every, self._timeout_seconds), every)
 
     async def send_around_rejections(self) -> None:
@@ -184,6 +195,7 @@ class Recorder(Courier):
         self._divider.begin_flush()
         await self._warn()
         await self._deliver(self._queue)
+        self._built.clear()  # of loads that were divided unplanned
 
     async def _send(
         self, _load: Load, plan: WritePlan, _doubt: Rejected | None
@@ -214,6 +226,11 @@ class Recorder(Courier):
         if ending is not Ending.NOT_TAKEN:
             self._in_flight = None
 
+    @property
+    def has_rejections(self) -> bool:
+        """Whether `rejections` has an error."""
+        return bool(self._rejected)
+
     def rejections(self) -> RecordingError | None:
         """Returns the error for the samples that were rejected since the last call, if any."""
         rejected, self._rejected = self._rejected, []
@@ -230,6 +247,7 @@ class Recorder(Courier):
         error = RecordingError(reason, [*self._rejected, *unsent, *more], uncertain, transaction)
         self._writer.planner.forget(operations_of(chain(*self._queue)))
         self._queue.clear()
+        self._built.clear()
         self._in_flight, self._rejected = None, []
         return error
 

@@ -42,7 +42,8 @@ def _of_operation(operation: Operation, now_us: int) -> Iterator[Finding]:
         if degrees_of(name) or value.WhichOneof("kind") in _WITH_TIMES:
             yield from _of_value(name, value)
     for batch in operation.record.batches[:] if operation.HasField("record") else ():
-        yield from _of_numbers(batch.series, batch.doubles or batch.ints)
+        if degrees_of(batch.series):
+            yield from _of_numbers(batch.series, batch.doubles or batch.ints)
 
 
 def _of_value(name: str, value: Value) -> Iterator[Finding]:

@@ -111,9 +111,8 @@ class Forms:
 
     def _is_ahead(self, operation: Operation) -> bool:
         latest_us = self._session.time.now_us + SAMPLE_LEAD_US_MAX
-        return any(
-            it.times_us and it.times_us[-1] > latest_us for it in operation.record.batches[:]
-        )
+        columns = [it.times_us for it in operation.record.batches[:]]
+        return max([it[-1] for it in columns if it], default=0) > latest_us
 
     async def _is_reshaped(
         self,

@@ -16,6 +16,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import (
     BOTH_COUNT,
+    EARLY_1970_US,
     TwinKey,
     guarded_parts,
     replaced_times,
@@ -47,7 +48,7 @@ _TRUST_SECONDS: Final = 60.0
 """How long after a read a stream assumes that nobody else writes the same part."""
 
 _TWINS_AT_ONCE: Final = 32
-_PARTS_MAX: Final = 50_000
+_PARTS_MAX: Final = 100_000
 _RECENT_MAX: Final = 8
 _COMPARED_MAX: Final = 200_000
 """The most recorded samples that are fetched for comparisons within `_TRUST_SECONDS`."""
@@ -61,11 +62,13 @@ class _Known:
         recent_us: The time of the property, or of the last samples that were sent.
         latest_us: The latest time of the series.
         read_at: When it was last read, by the monotonic clock.
+        written_us: When the series was last written, by the ledger's time.
     """
 
     recent_us: Sequence[int] = ()
     latest_us: int = -1
     read_at: float = -math.inf
+    written_us: int = 0
 
 
 class TimeChecks:
@@ -90,18 +93,24 @@ class TimeChecks:
         guarded = guarded_parts(operations)
         texts: dict[TwinKey, Finding | None] = {}
         unsure: dict[str, dict[TwinKey, list[int]]] = {}
+        now_us = self._session.time.now_us
         for part, times_us in times.items():
-            known = self._known.setdefault(part, _Known())
-            texts[part] = time_warning(part, times_us, () if part in guarded else known.recent_us)
-            if part[0] not in created and part not in guarded and self._needs_read(known, times_us):
+            known = self._known.get(part) or self._known.setdefault(part, _Known())
+            if len(times_us) == 1 and times_us[0] > known.latest_us >= EARLY_1970_US.stop:
+                texts[part] = None  # the next sample of a series
+            else:
+                recent_us = () if part in guarded else known.recent_us
+                texts[part] = time_warning(part, times_us, recent_us)
+            is_exempt = part[0] in created or part in guarded
+            if not is_exempt and self._needs_read(known, times_us, now_us):
                 unsure.setdefault(part[0], {})[part] = times_us
                 if not dry_run:
                     known.read_at = time.monotonic()  # also if it fails, or a stream would crawl
             if dry_run:
                 continue
             if part[1].startswith(SERIES):
-                known.recent_us = [*known.recent_us, *times_us[-_RECENT_MAX:]][-_RECENT_MAX:]
-                known.latest_us = max(known.latest_us, *times_us)
+                known.recent_us = (*known.recent_us, *times_us[-_RECENT_MAX:])[-_RECENT_MAX:]
+                known.latest_us, known.written_us = max(known.latest_us, *times_us), now_us
             else:
                 known.recent_us = times_us[-1:]
         if unsure:
@@ -113,12 +122,13 @@ class TimeChecks:
         for part in stated_times(operations):
             self._known.pop(part, None)
 
-    def _needs_read(self, known: _Known, times_us: Sequence[int]) -> bool:
-        now_us, earliest_us = self._session.time.now_us, min(times_us)
+    def _needs_read(self, known: _Known, times_us: Sequence[int], now_us: int) -> bool:
+        earliest_us = min(times_us)
         age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
         if self._read_count < THOROUGH_READS:
             return is_behind or age_us > SECOND_US
-        is_live = times_us[-1] > now_us - _FRESH_US and known.latest_us >= 0  # a long batch
+        # Samples that were collected since the previous write are live, however long that took.
+        is_live = times_us[-1] > (known.written_us or now_us) - _FRESH_US and known.latest_us >= 0
         is_trusted = is_live or time.monotonic() - known.read_at < _TRUST_SECONDS
         return age_us > _FRESH_US and (is_behind or not is_trusted)
 

@@ -28,10 +28,10 @@ def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
     for operation in operations:
         kind = operation.WhichOneof("kind") or ""
         if kind == "record":
+            twin_id = operation.record.twin_id
             for batch in operation.record.batches[:]:
-                if batch.times_us:
-                    part = operation.record.twin_id, SERIES + batch.series
-                    times.setdefault(part, []).extend(batch.times_us[:])
+                if times_us := batch.times_us[:]:
+                    times.setdefault((twin_id, SERIES + batch.series), []).extend(times_us)
         elif kind in _DATED and (message := getattr(operation, kind)).HasField("observed_at_us"):
             changes = getattr(message, "changes", ())[:]
             paths = [path_of(each) for each in changes if not each.HasField("increment")]

@@ -34,7 +34,11 @@ class Cost(NamedTuple):
 
 def total(costs: Iterable[Cost]) -> Cost:
     """Returns the sum of one cost or more."""
-    return Cost(*map(sum, zip(*costs, strict=True)))
+    size = work = 0
+    for each in costs:
+        size += each.size
+        work += each.work
+    return Cost(size, work)
 
 
 class Room(NamedTuple):

@@ -1,5 +1,6 @@
 """The clocks of devices: what a local time means, and whether a clock has jumped back."""
 
+from collections import OrderedDict
 from datetime import UTC, datetime, tzinfo
 from typing import Final
 
@@ -10,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 Series = tuple[str, str]
 """A twin's id, and the name of a series or a property."""
 
-_SERIES_MAX: Final = 10_000
+_SERIES_MAX: Final = 100_000
 _JUMP_US: Final = 600 * 10**6
 _LIVE_US: Final = 120 * 10**6
 """A time this close to its message's arrival is that of a reading that was just made."""
@@ -25,7 +26,7 @@ class Clocks:
 
     def __init__(self) -> None:
         self.warnings: list[LedgerError] = []
-        self._latest_us: dict[Series, int] = {}
+        self._latest_us = OrderedDict[Series, int]()
         self._in_message_us: dict[Series, int] = {}
 
     def begin_message(self) -> None:
@@ -59,7 +60,7 @@ class Clocks:
         self._in_message_us.pop(series, None)
         back_us = self._latest_us.pop(series, time_us) - time_us
         if len(self._latest_us) >= _SERIES_MAX:
-            del self._latest_us[next(iter(self._latest_us))]
+            self._latest_us.popitem(last=False)
         self._latest_us[series] = time_us
         if back_us > _JUMP_US:
             detail = f"by {back_us // 60_000_000:,} minutes"

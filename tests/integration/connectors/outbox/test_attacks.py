@@ -9,12 +9,12 @@ from tests.integration.connectors.outbox.crashing import AFTER_SENDING, crashes
 from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
 from twinledger.client import Code, Identity, Permission, Rejected, Role
 from twinledger.client.plans.writer import Writer
-from twinledger.connectors import Answer, Kind, Reading, delivery, screening, turns
+from twinledger.connectors import Answer, Kind, Reading, backlog, screening, turns
 
 
 @pytest.mark.full
 def test_a_loud_series_does_not_keep_a_quiet_one_waiting(plant, tmp_path, monkeypatch):
-    monkeypatch.setattr(delivery, "_ROUND_ROWS_MAX", 4)
+    monkeypatch.setattr(backlog, "_ROUND_ROWS_MAX", 4)
 
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:

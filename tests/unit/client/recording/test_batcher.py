@@ -225,3 +225,29 @@ def test_the_blocking_batcher_flushes_when_an_exception_ends_its_block(
     ):
         use()
     assert chain.recorded() == counting(1)
+
+
+@looped
+@pytest.mark.usefixtures("chain")
+async def test_it_says_once_that_its_size_cuts_a_long_wait_short(node: FakeNode, caplog) -> None:
+    async with (
+        connected(node) as ledger,
+        ledger.twins.batcher(max_samples=2, max_age_seconds=600) as batcher,
+    ):
+        for time_us, value in counting(6):
+            await batcher.add("pump-7", "flow", value, time_us)
+    assert caplog.text.count("set max_samples above") == 1
+
+
+@looped
+async def test_it_says_how_long_it_has_slowed_its_callers(
+    node: FakeNode, chain: RecordingLedger, clock: Clock, caplog
+) -> None:
+    async with connected(node) as ledger, ledger.twins.batcher(max_samples=2) as batcher:
+        await batcher.record("pump-7", {"flow": counting(2)})
+        asyncio.get_running_loop().call_soon(clock.put_forward, 30)
+        await batcher.record("pump-7", {"flow": counting(2, 2)})
+        assert batcher.slowed_seconds >= 30
+        assert batcher.waiting == 2
+    assert "faster than the ledger takes them" in caplog.text
+    assert chain.recorded() == counting(4)

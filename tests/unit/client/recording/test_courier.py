@@ -118,3 +118,14 @@ def test_an_expired_plan_is_signed_again_only_if_the_own_clock_agrees(now_us, si
     with pytest.raises(Expired):
         asyncio.run(commit(writer, WritePlan(()), journal, submit, None, (1, 2, 3)))
     assert journal.begin.call_count == signatures
+
+
+def test_a_batch_costs_the_same_among_others_as_alone() -> None:
+    columns = [1.5], [2**55], [1], ["abcd"], [1.5, 2.5], [1, 2.5], [1.5]
+    runs = [
+        Run(f"pump-{4**n}", name, Samples([10**15] * len(values), values), [])
+        for n, values in enumerate(columns)
+        for name in ("flow", "a/bc")
+    ]
+    alone = [next(stretches([run], DEFAULT_LIMITS))[0].cost for run in runs]
+    assert [it.cost for each in stretches(runs, DEFAULT_LIMITS) for it in each] == alone
