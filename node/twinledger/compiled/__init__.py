@@ -5,8 +5,8 @@ name holds a hash of the sources and of Python's version. Importing this package
 again, and makes Python take those modules from the library of that name. If there is none they are
 interpreted, so nothing stale can run. Every package with a compiled module imports this one first.
 
-Read ``modules`` (what is compiled), ``loading``, ``building``, then ``declarations``. How to write
-for the compiler is in ``docs/architecture/extending.md``.
+Read ``modules`` (what is compiled), ``loading``, ``building``, then ``declarations`` and
+``hashing``. How to write for the compiler is in ``docs/architecture/extending.md``.
 """
 
 from typing import Final

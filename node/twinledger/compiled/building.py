@@ -113,7 +113,7 @@ def _generate_c() -> tuple[list[str], list[str]]:
     files = [str(source) for source in library.sources]
     _refuse_floats(files)
     headers = [*library.include_dirs, sysconfig.get_path("include")]
-    return [*files, "twinledger/compiled/entry.c"], headers
+    return [*files, "twinledger/compiled/entry.c", "twinledger/compiled/hashing.c"], headers
 
 
 def _refuse_floats(files: list[str]) -> None:

@@ -15,6 +15,8 @@ from twinledger.compiled.modules import LIBRARY_PREFIX, MODULES, library_name, r
 FOLDER: Final = Path(__file__).parent
 GROUP: Final = "twinledger_cores"
 """mypyc's name for the modules of the library."""
+ENTRY: Final = "twinledger_entry"
+"""The module of ``entry.c``. It is in `sys.modules` if the library is in use."""
 
 
 def load() -> str:
@@ -41,9 +43,10 @@ class _Importer:
         self._path = str(path)
         self._searched: dict[str, int] = {}
         """How many names each module had when it was last searched for dataclasses."""
-        self._entry = self._extension("twinledger_entry")
+        self._entry = self._extension(ENTRY)
         self._library = self._extension(f"{GROUP}__mypyc")
         sys.modules[self._library.__name__] = self._library  # where compiled code looks for it
+        sys.modules[ENTRY] = self._entry
 
     def _extension(self, name: str) -> ModuleType:
         loader = ExtensionFileLoader(name, self._path)

@@ -22,7 +22,8 @@ _BY_PACKAGE: Final = {
     "twins.models": "records",
     "twins.rules": "deciding definitions evaluating expressions moments operands operators "
     "progress records watching",
-    "twins.operations": "guard lifecycle parsed registry",
+    "twins.operations": "guard lifecycle parsed registry telemetry",
+    "twins.series": "adding",
     "execution": "checks faults judge prepare results step transaction trees work",
     "execution.rules": "book effects inputs rule_pass turn",
 }
@@ -31,7 +32,7 @@ MODULES: Final = frozenset(
     for package, names in _BY_PACKAGE.items()
     for name in names.split()
 )
-"""The modules on the path of an update. Each one more makes every installation longer."""
+"""The modules on the path of an update or a sample. Each one more lengthens installing."""
 
 WITH_FLOATS: Final = frozenset({"twinledger.ledger.canonical", "twinledger.ledger.values"})
 """The only ones that may have variables of type float: they know that the value is no int."""

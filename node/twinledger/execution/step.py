@@ -163,7 +163,7 @@ def _seal(
         header_hash=header_hash(header_bytes),
         transactions=transactions,
         receipts=receipts,
-        writes=dict(sorted(judge.draft.changes.items())),
+        writes={key: judge.draft.changed(key) for key in sorted(judge.draft.entries)},
         tree=tree,
         consumed=tuple(judge.consumed),
         expiries=tuple(judge.expiries),

@@ -52,19 +52,19 @@ def update_trees(
         if root != previous:
             key = twin_key(twin_id)
             draft.put(key, twin.with_tree(root, height))
-            own.add(key)
-    return writer.finish(parent, [state_change(key, _encode_in(draft, key)) for key in sorted(own)])
+            own[key] = None
+    return writer.finish(parent, [state_change(key, _encode_in(draft, key)) for key in own])
 
 
-def _changes_by_tree(draft: Overlay) -> tuple[set[bytes], dict[TwinId, list[Change]]]:
+def _changes_by_tree(draft: Overlay) -> tuple[dict[bytes, None], dict[TwinId, list[Change]]]:
     """Returns the changed keys of the state tree, and the changes to each twin's tree."""
-    own: set[bytes] = set()
+    own: dict[bytes, None] = {}
     leaves: dict[TwinId, list[Change]] = {}
     for key in draft.entries:
         offer_interpreter_lock()
         kind = kind_of(key, Code.INTERNAL)
         if not isinstance(kind, TwinLeafKind):
-            own.add(key)
+            own[key] = None
             continue
         twin_id, leaf_key = kind.position(key, Code.INTERNAL)
         raw = draft.get(key)

@@ -31,6 +31,8 @@ MAX_DEPTH: Final = 16
 """How deeply lists and maps may nest."""
 INT_MIN: Final = -(2**63)
 INT_MAX: Final = 2**63 - 1
+_SHORT_INT: Final = 2**61
+"""Compiled, a comparison with this is one instruction, and one with INT_MAX makes an object."""
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -152,7 +154,7 @@ def write_bytes(out: BytesWriter, value: bytes) -> None:
 
 
 def _write_number(out: BytesWriter, tag: int, number: int) -> None:
-    if not INT_MIN <= number <= INT_MAX:
+    if not -_SHORT_INT < number < _SHORT_INT and not INT_MIN <= number <= INT_MAX:
         raise LedgerError(Code.BAD_VALUE, "an int needs more than 64 bits")
     out.append(tag)
     write_i64_be(out, number)
@@ -450,6 +452,11 @@ class MapForm:
         values = [reader.field(prefix, kinds[at]) for at, prefix in enumerate(self._prefixes)]
         reader.finish()
         return values
+
+    def first(self, raw: bytes, count: int) -> list[Any]:
+        """Returns the first values of such a map as `split` does, without decoding the others."""
+        reader = _Reader(raw)
+        return [reader.field(self._prefixes[at], self._kinds[at]) for at in range(count)]
 
     def take_out(self, raw: bytes, position: int) -> tuple[Any, bytes]:
         """Returns the value at a position, and the map without that entry.

@@ -6,8 +6,9 @@ log's rolling hash is defined in ``consensus``, which imports nothing from here.
 
 from __future__ import annotations
 
-from hashlib import sha256
 from typing import Final
+
+from twinledger.compiled.hashing import fastest_sha256
 
 GENESIS: Final[bytes] = b"twinledger/v1/genesis\0"
 SIGN_GENESIS: Final[bytes] = b"twinledger/v1/sign-genesis\0"
@@ -49,7 +50,10 @@ SNAPSHOT_CHUNK: Final[bytes] = b"twinledger/v1/snapshot-chunk\0"
 ZERO_HASH: Final[bytes] = bytes(32)
 """The start value of a hash chain."""
 
+sha256_of: Final = fastest_sha256()
+"""Returns the SHA-256 of two or three byte strings, one after the other."""
+
 
 def domain_hash(prefix: bytes, content: bytes) -> bytes:
     """Returns the SHA-256 of a domain's prefix followed by the content."""
-    return sha256(prefix + content).digest()
+    return sha256_of(prefix, content)

@@ -166,6 +166,14 @@ def split_leaf(form: MapForm, raw: bytes) -> list[Any]:
         raise _damaged(error) from None
 
 
+def first_of_leaf(form: MapForm, raw: bytes, count: int) -> list[Any]:
+    """Returns the first values of such a map, or raises DATA_DAMAGED."""
+    try:
+        return form.first(raw, count)
+    except LedgerError as error:
+        raise _damaged(error) from None
+
+
 def take_out_of_leaf(form: MapForm, raw: bytes, position: int) -> tuple[Any, bytes]:
     """Returns one value of such a map and the map without it, or raises DATA_DAMAGED."""
     try:

@@ -9,7 +9,9 @@ from __future__ import annotations
 from typing import Any, Final, TypeVar
 
 from google.protobuf.message import DecodeError, EncodeError, Message
+from librt.strings import BytesWriter
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.errors import Code, LedgerError
 
 M = TypeVar("M", bound=Message)
@@ -107,6 +109,41 @@ def _varint_at(raw: bytes, at: int) -> tuple[int, int]:
         if not byte & 0x80:
             break
     return value, end
+
+
+def encode_records(records: dict[bytes, bytes | None], part_bytes: int) -> list[bytes]:
+    """Returns one ChangedRecords message or more, several times faster than protobuf builds them.
+
+    A message ends with the record that brings its keys and values to `part_bytes`.
+    """
+    parts: list[bytes] = []
+    out, size = BytesWriter(), 0
+    for key, value in records.items():
+        if size >= part_bytes:
+            offer_interpreter_lock()
+            parts.append(out.getvalue())
+            out, size = BytesWriter(), 0
+        _begin_field(out, 1, _field_size(key) + (0 if value is None else _field_size(value)))
+        _begin_field(out, 1, len(key))
+        out.write(key)
+        size += len(key)
+        if value is not None:
+            _begin_field(out, 2, len(value))
+            out.write(value)
+            size += len(value)
+    return [*parts, out.getvalue()]
+
+
+def _field_size(content: bytes) -> int:
+    return 1 + ((len(content) | 1).bit_length() + 6) // 7 + len(content)
+
+
+def _begin_field(out: BytesWriter, number: int, size: int) -> None:
+    out.append(number << 3 | _SIZED)
+    while size >> 7:
+        out.append(size & 0x7F | 0x80)
+        size >>= 7
+    out.append(size)
 
 
 def optional(message: Any, field: str) -> Any:

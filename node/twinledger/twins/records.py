@@ -22,7 +22,13 @@ from twinledger.ledger.names import (
     Section,
     TwinId,
 )
-from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf, take_out_of_leaf
+from twinledger.ledger.state import (
+    decode_leaf,
+    first_of_leaf,
+    last_of_leaf,
+    split_leaf,
+    take_out_of_leaf,
+)
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree_page import Branch
 
@@ -358,15 +364,18 @@ class SeriesSpan(NamedTuple):
 
     def encode(self, origin: bytes, salt: bytes) -> bytes:
         """Returns the series' record. `origin` is encoded."""
-        return SERIES_FORM.join(*map(encode, self[:3]), origin, encode(salt), self.value)
+        samples, earliest_us, latest_us, value = self
+        return SERIES_FORM.join(
+            encode(samples), encode(earliest_us), encode(latest_us), origin, encode(salt), value
+        )
 
     @classmethod
     def decode(cls, raw: bytes) -> SeriesSpan:
         """Reads the record in the state, or raises DATA_DAMAGED."""
         value = last_of_leaf(SERIES_FORM, raw)
-        samples, earliest_us, latest_us, *_ = split_leaf(
-            SERIES_FORM, raw[: -len(value)] + encode(None)
-        )
+        if not value:
+            raise LedgerError(Code.DATA_DAMAGED, "the record of a series")
+        samples, earliest_us, latest_us = first_of_leaf(SERIES_FORM, raw, 3)
         return cls(samples, earliest_us, latest_us, value)
 
 

@@ -186,11 +186,10 @@ class TwinLeafKind(StateKind):
 
     def position(self, key: bytes, refusal: Code) -> tuple[TwinId, bytes]:
         """Returns the twin of a record of this kind, and its leaf's key; or raises `refusal`."""
-        slash = key.find(b"/", len(self.prefix))
-        twin_id, rest = key[len(self.prefix) : slash], key[slash + 1 :]
+        twin_id, slash, rest = key[len(self.prefix) :].partition(b"/")
         # Without the check of sections, a record could pose as the leaf of another kind.
         in_section = not self.sections or rest.startswith(self.sections)
-        if slash < 0 or not twin_id.isascii() or not in_section:
+        if not slash or not twin_id.isascii() or not in_section:
             raise _unknown(key, refusal)
         return TwinId(twin_id.decode()), rest if self.sections else self.prefix + rest
 
@@ -223,7 +222,8 @@ class KindTable:
 
 
 def _first_segment(key: bytes) -> bytes:
-    return key[: key.find(b"/") + 1] or key
+    segment, slash, _ = key.partition(b"/")
+    return segment + slash
 
 
 def _incoming_keys(key: bytes, _value: bytes) -> Iterator[bytes]:

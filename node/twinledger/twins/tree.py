@@ -7,10 +7,10 @@ guess the others. ``tree_proof`` verifies disclosed leaves.
 
 from __future__ import annotations
 
-from hashlib import sha256
 from typing import Final, NamedTuple
 
 from twinledger.ledger import domains
+from twinledger.ledger.domains import sha256_of
 from twinledger.ledger.trees.state_proof import StateProof
 from twinledger.ledger.trees.state_prover import prove_path
 from twinledger.ledger.trees.state_tree import Change, PageReader
@@ -35,18 +35,18 @@ class TwinLeaf(NamedTuple):
 
 def leaf_salt(transaction_salt: bytes, operation_index: int, key: bytes) -> bytes:
     """Returns the salt of a written leaf. It reveals nothing about the transaction's salt."""
-    content = transaction_salt + operation_index.to_bytes(4, "big") + key
-    return domains.domain_hash(domains.TWIN_SALT, content)[:SALT_SIZE]
+    content = transaction_salt + operation_index.to_bytes(4, "big")
+    return sha256_of(domains.TWIN_SALT, content, key)[:SALT_SIZE]
 
 
 def path_of(key: bytes) -> bytes:
     """Returns the 256 bits that lead from the root of a twin's tree to a key."""
-    return sha256(domains.TWIN_PATH + key).digest()
+    return sha256_of(domains.TWIN_PATH, key)
 
 
 def hash_record(salt: bytes, record: bytes) -> bytes:
     """Returns the salted hash of a record, which its leaf contains."""
-    return sha256(domains.TWIN_VALUE + salt + record).digest()
+    return sha256_of(domains.TWIN_VALUE, salt, record)
 
 
 def leaf_change(key: bytes, salt: bytes, record: bytes) -> Change:

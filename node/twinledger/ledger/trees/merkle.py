@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from hashlib import sha256
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.ledger.domains import sha256_of
 
-EMPTY_ROOT = sha256(b"").digest()
+EMPTY_ROOT = sha256_of(b"", b"")
 
 
 def leaf_hash(leaf: bytes) -> bytes:
     """Returns the hash of one leaf: SHA-256 of 0x00 and the leaf's bytes."""
     offer_interpreter_lock()
-    return sha256(b"\x00" + leaf).digest()
+    return sha256_of(b"\x00", leaf)
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
     """Returns the hash of an inner node: SHA-256 of 0x01 and both children's hashes."""
-    return sha256(b"\x01" + left + right).digest()
+    return sha256_of(b"\x01", left, right)
 
 
 def tree_hash(leaves: Iterable[bytes]) -> bytes:

@@ -30,12 +30,13 @@ from twinledger.ledger.trees.state_tree_page import (
     Subtree,
     describe_page,
     hash_value,
+    hashed_above,
     leaf_path,
     make_leaf,
     page_hash,
     page_key,
     path_of,
-    replace_slots,
+    replace_slot,
 )
 
 _DIGITS: Final = tuple([b"%x" % slot for slot in range(WIDTH)])
@@ -135,6 +136,7 @@ class PageWriter:
 
         An unchanged tree keeps its pages, and an empty one has none.
         """
+        offer_interpreter_lock()
         position = twin_id.encode() + b"\0"
         key = height.to_bytes(HEIGHT_SIZE, "big") + position
         previous = EMPTY_PAGE if root == EMPTY else load_page(self._reader, key, root)
@@ -159,25 +161,29 @@ class PageWriter:
 
     def _changed(self, page: Page, changes: list[Change], position: bytes, digit: int) -> Page:
         """Returns a page after changes below it; collects the changed pages below it."""
-        offer_interpreter_lock()
         if len(changes) == 1:  # as in most pages of most blocks
             slot = slot_of(changes[0][0], digit)
             subtree = self._subtree(
                 page[WIDTH + slot], changes, position + _DIGITS[slot], digit + 1
             )
-            return replace_slots(page, {slot: subtree})
-        groups: dict[int, list[Change]] = {}
+            return replace_slot(page, slot, subtree)
+        offer_interpreter_lock()
+        groups: list[list[Change] | None] = [None] * WIDTH
         for change in changes:
             slot = slot_of(change[0], digit)
-            if slot in groups:
-                groups[slot].append(change)
-            else:
+            group = groups[slot]
+            if group is None:
                 groups[slot] = [change]
-        below: dict[int, Subtree] = {}
-        for slot, group in groups.items():
-            previous = page[WIDTH + slot]
-            below[slot] = self._subtree(previous, group, position + _DIGITS[slot], digit + 1)
-        return replace_slots(page, below)
+            else:
+                group.append(change)
+        subtrees = list(page)
+        nodes: list[int] = []
+        for slot, group in enumerate(groups):  # ascending, which LevelDB also inserts faster
+            if group is not None:
+                node, below = WIDTH + slot, position + _DIGITS[slot]
+                subtrees[node] = self._subtree(page[node], group, below, digit + 1)
+                nodes.append(node)
+        return hashed_above(subtrees, nodes)
 
     def _subtree(
         self, previous: Subtree, changes: list[Change], position: bytes, digit: int

@@ -21,12 +21,12 @@ bytes                 subtree
 from __future__ import annotations
 
 from collections.abc import Callable
-from hashlib import sha256
 from typing import Final, NamedTuple, TypeAlias
 
 from librt.strings import BytesWriter
 
 from twinledger.ledger import domains
+from twinledger.ledger.domains import sha256_of
 from twinledger.ledger.errors import Code, LedgerError
 
 EMPTY: Final = domains.ZERO_HASH
@@ -95,28 +95,28 @@ def describe_page(key: PageKey) -> str:
 
 def path_of(key: bytes) -> bytes:
     """Returns the 256 turns, left for 0, that lead from the root to a key of the state."""
-    return sha256(domains.STATE_PATH + key).digest()
+    return sha256_of(domains.STATE_PATH, key)
 
 
 def hash_value(value: bytes) -> bytes:
     """Returns the hash by which a leaf commits to its value."""
-    return sha256(domains.STATE_VALUE + value).digest()
+    return sha256_of(domains.STATE_VALUE, value)
 
 
 def leaf_hash(path: bytes, value_hash: bytes) -> bytes:
     """Returns the hash of a subtree with one leaf."""
-    return sha256(domains.STATE_LEAF + path + value_hash).digest()
+    return sha256_of(domains.STATE_LEAF, path, value_hash)
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
     """Returns the hash of a subtree with two leaves or more, from the hashes of its halves."""
-    return sha256(domains.STATE_NODE + left + right).digest()
+    return sha256_of(domains.STATE_NODE, left, right)
 
 
 def make_leaf(path: bytes, value_hash: bytes) -> Subtree:
     """Returns the subtree of one leaf."""
     content = path + value_hash
-    return sha256(_LEAF + content).digest() + content
+    return sha256_of(_LEAF, content) + content
 
 
 def leaf_path(leaf: Subtree) -> bytes:
@@ -126,7 +126,14 @@ def leaf_path(leaf: Subtree) -> bytes:
 
 def page_hash(page: Page) -> bytes:
     """Returns the hash of a page's subtree."""
-    return page[1][:32] or EMPTY
+    return _hash_of(page[1])
+
+
+def _hash_of(subtree: Subtree) -> bytes:
+    size = len(subtree)
+    if size == INNER_SIZE:  # compiled, even a slice of the whole is a copy
+        return subtree
+    return subtree[:32] if size else EMPTY
 
 
 def replace_slots(page: Page, below: dict[int, Subtree]) -> Page:
@@ -136,12 +143,11 @@ def replace_slots(page: Page, below: dict[int, Subtree]) -> Page:
     for slot, subtree in below.items():
         subtrees[WIDTH + slot] = subtree
         nodes.append(WIDTH + slot)
-    if len(nodes) > 1:
-        nodes.sort()
-    return _hashed_above(subtrees, nodes)
+    nodes.sort()
+    return hashed_above(subtrees, nodes)
 
 
-def _hashed_above(subtrees: list[Subtree], nodes: list[int]) -> Page:
+def hashed_above(subtrees: list[Subtree], nodes: list[int]) -> Page:
     """Returns the page after computing, once each, the nodes above these ascending ones."""
     previous = 0
     for child in nodes:  # grows meanwhile, level by level: children come before their parents
@@ -149,17 +155,29 @@ def _hashed_above(subtrees: list[Subtree], nodes: list[int]) -> Page:
         if node == previous:
             continue
         previous = node
-        left, right = subtrees[2 * node], subtrees[2 * node + 1]
-        if left and right:
-            subtrees[node] = sha256(_NODE + left[:32] + right[:32]).digest()
-        else:
-            one = left or right
-            if one and len(one) != LEAF_SIZE:  # a lone leaf replaces its parent
-                one = node_hash(left[:32] or EMPTY, right[:32] or EMPTY)
-            subtrees[node] = one
+        subtrees[node] = _parent_of(subtrees[2 * node], subtrees[2 * node + 1])
         if node > 1:
             nodes.append(node)
     return tuple(subtrees)
+
+
+def replace_slot(page: Page, slot: int, subtree: Subtree) -> Page:
+    """Returns the page with another subtree in one slot."""
+    subtrees, node = list(page), WIDTH + slot
+    subtrees[node] = subtree
+    while node > 1:
+        node >>= 1
+        subtrees[node] = _parent_of(subtrees[2 * node], subtrees[2 * node + 1])
+    return tuple(subtrees)
+
+
+def _parent_of(left: Subtree, right: Subtree) -> Subtree:
+    size = len(left) + len(right)
+    if size == 2 * INNER_SIZE:
+        return sha256_of(_NODE, left, right)
+    if size == 0 or size == LEAF_SIZE:  # noqa: PLR1714 - a lone leaf replaces its parent
+        return left or right
+    return sha256_of(_NODE, _hash_of(left), _hash_of(right))
 
 
 def rename_branches(page: Page, height: Callable[[int], int]) -> Page:
@@ -205,7 +223,7 @@ def decode_page(key: PageKey, raw: bytes) -> Page:
             content = raw[offset : offset + 64]
             if len(content) <= byte or content[byte] >> shift & 15 != slot:
                 raise LedgerError(Code.MALFORMED, "a page of the state tree has a misplaced leaf")
-            subtrees[WIDTH + slot] = sha256(_LEAF + content).digest() + content
+            subtrees[WIDTH + slot] = sha256_of(_LEAF, content) + content
             offset += 64
         elif size == BRANCH_SIZE:
             subtrees[WIDTH + slot] = raw[offset : offset + BRANCH_SIZE]
@@ -215,4 +233,4 @@ def decode_page(key: PageKey, raw: bytes) -> Page:
         nodes.append(WIDTH + slot)
     if offset != len(raw):
         raise LedgerError(Code.MALFORMED, "a page of the state tree has another size")
-    return _hashed_above(subtrees, nodes)
+    return hashed_above(subtrees, nodes)

@@ -8,11 +8,12 @@ are not kept.
 Nothing else in a node reads them, and snapshots leave them out (docs/design/mirror.md).
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from google.protobuf.message import DecodeError
 
+from twinledger.ledger.wire import encode_records
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.storage.disk.journal import SEGMENT_BYTES, JournalReader
 from twinledger.storage.disk.segment import Records
@@ -49,19 +50,6 @@ def numbered(parts: Iterable[bytes]) -> Records:
     return {b"%d" % number: part for number, part in enumerate(parts)}
 
 
-def encoded_parts(writes: Mapping[bytes, bytes | None]) -> Iterator[bytes]:
-    """Yields at least one part."""
-    part, size = ChangedRecords(), 0
-    add = part.records.add
-    for key, value in writes.items():
-        if size >= PART_BYTES:
-            yield part.SerializeToString()
-            part, size = ChangedRecords(), 0
-            add = part.records.add
-        record = add()  # faster than with arguments
-        record.key = key
-        size += len(key)
-        if value is not None:
-            record.value = value
-            size += len(value)
-    yield part.SerializeToString()
+def encoded_parts(writes: Mapping[bytes, bytes | None]) -> list[bytes]:
+    """Returns at least one part."""
+    return encode_records(dict(writes), PART_BYTES)

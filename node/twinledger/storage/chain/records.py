@@ -162,11 +162,12 @@ def changes_of(execution: Execution) -> list[Change]:
     ids = {each.transaction_index: each.transaction_id for each in execution.consumed}
     changes += [(transaction_key(ids[index]), _LOCATION.pack(height, index)) for index in ids]
     listed: list[bytes] = []
-    for update in execution.updates:
-        twin_id, version, index = update.twin_id, update.version, update.transaction_index
-        position = _POSITION.pack(index, update.operation_index, update.effect_id or ids[index])
-        changes.append((update_key(twin_id, version), _HEIGHT.pack(height) + position))
-        listed.append(_HEIGHT.pack(version) + position + twin_id.encode())
+    at_height = _HEIGHT.pack(height)
+    for twin_id, version, index, operation_index, effect_id in execution.updates:
+        twin, number = twin_id.encode(), _HEIGHT.pack(version)
+        position = _POSITION.pack(index, operation_index, effect_id or ids[index])
+        changes.append((b"u" + twin + b"\0" + number, at_height + position))  # its `update_key`
+        listed.append(number + position + twin)
     if listed:
         changes.append((block_updates_key(height), encode_list(listed)))
     return changes

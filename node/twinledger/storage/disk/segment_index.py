@@ -23,6 +23,7 @@ from zlib import crc32
 _NUMBER: Final = struct.Struct(">I")
 _ADDRESS: Final = struct.Struct(">III")
 _ADDRESS_DIGITS: Final = 2 * _ADDRESS.size
+_ESCAPES: Final = (b"%", b"%25"), (b"\t", b"%09"), (b"\n", b"%0A")
 
 
 class Entry(NamedTuple):
@@ -48,7 +49,7 @@ class Query(NamedTuple):
 
 def escaped(key: bytes) -> bytes:
     """Returns a key as lines have it."""
-    return key.replace(b"%", b"%25").replace(b"\t", b"%09").replace(b"\n", b"%0A")
+    return _all_escaped([key])[0]
 
 
 def _unescaped(text: bytes) -> bytes:
@@ -57,10 +58,24 @@ def _unescaped(text: bytes) -> bytes:
 
 def lines_of(keys: Iterable[bytes], values: Sequence[bytes], offset: int) -> bytes:
     """Returns the lines of records whose values follow each other from an offset on."""
+    if not values:
+        return b""
     sizes = list(map(len, values))
     addresses = map(_ADDRESS.pack, accumulate(sizes, initial=offset), sizes, map(crc32, values))
-    pairs = zip(map(escaped, keys), map(hexlify, addresses), strict=True)
-    return b"\n".join([b"", *map(b"\t".join, pairs)])
+    pieces = [b"\n", b"", b"\t", b""] * len(values)
+    pieces[1::4] = _all_escaped(list(keys))
+    pieces[3::4] = map(hexlify, addresses)
+    return b"".join(pieces)
+
+
+def _all_escaped(keys: list[bytes]) -> list[bytes]:
+    """Returns the keys as lines have them. Few need a change."""
+    joined = b"".join(keys)
+    for plain, text in _ESCAPES:
+        if plain in joined:
+            byte = plain[0]  # much faster to search for
+            keys = [key.replace(plain, text) if byte in key else key for key in keys]
+    return keys
 
 
 def entries_of(lines: bytes) -> Iterator[Entry]:

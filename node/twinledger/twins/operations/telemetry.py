@@ -8,16 +8,14 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from dataclasses import replace
-from operator import le
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.domains import ZERO_HASH
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import PropertyPath, TwinId
 from twinledger.ledger.receipt import Event, EventKind
@@ -38,13 +36,12 @@ from twinledger.twins.records import (
     SeriesSpan,
     TwinRecord,
 )
+from twinledger.twins.series import adding
 from twinledger.twins.series.totals import (
     CALENDAR_END_US,
-    PeriodRecord,
-    TotalsKey,
-    chain_samples,
+    TOTALS,
     hour_text,
-    periods_at,
+    periods_of_hour,
 )
 from twinledger.twins.state_kinds import SERIES
 from twinledger.twins.tree import leaf_salt
@@ -57,21 +54,30 @@ _SAMPLE_WORK: Final[dict[type, int]] = {float: 2, int: 6}
 """The cost of a number. An int may have to be looked up in an enum of the largest model."""
 _VALUE_WORK: Final = 8
 """The cost of any other value, beyond 1 for each of its bytes, which pays for such lookups."""
+_DOUBLE_RANGE: Final[list[Any]] = [-SAMPLE_MAGNITUDE_MAX, SAMPLE_MAGNITUDE_MAX]
 
 
-@frozen
+@dataclass(init=False, slots=True)
 class Batch:
     """Samples of one series within one hour. The values are all ints, all doubles, or neither."""
 
-    series: PropertyPath
-    times_us: list[int]
-    values: list[Any]
-    samples_work: int
+    series: Final[PropertyPath]
+    times_us: Final[list[int]]
+    values: Final[list[Any]]
+    samples_work: Final[int]
+
+    def __init__(
+        self, series: PropertyPath, times_us: list[int], values: list[Any], samples_work: int
+    ) -> None:
+        self.series = series
+        self.times_us = times_us
+        self.values = values
+        self.samples_work = samples_work
 
     @property
     def numeric(self) -> bool:
         """Whether its values are numbers."""
-        return type(self.values[0]) in (int, float)
+        return adding.is_number(self.values[0])
 
     @property
     def rule_path(self) -> str:
@@ -79,14 +85,26 @@ class Batch:
         return state_keys.series_leaf_key(self.series)
 
 
-@frozen
+@dataclass(init=False, slots=True)
 class Record:
     """Adds batches to series of a twin, in order."""
 
-    twin_id: TwinId
-    expected_version: int | None
-    observed_at_us: int | None
-    batches: tuple[Batch, ...]
+    twin_id: Final[TwinId]
+    expected_version: Final[int | None]
+    observed_at_us: Final[int | None]
+    batches: Final[tuple[Batch, ...]]
+
+    def __init__(
+        self,
+        twin_id: TwinId,
+        expected_version: int | None,
+        observed_at_us: int | None,
+        batches: tuple[Batch, ...],
+    ) -> None:
+        self.twin_id = twin_id
+        self.expected_version = expected_version
+        self.observed_at_us = observed_at_us
+        self.batches = batches
 
 
 def _read_record(message: telemetry_pb2.Record, limits: Limits) -> Record:
@@ -108,25 +126,27 @@ def _read_record(message: telemetry_pb2.Record, limits: Limits) -> Record:
 
 def read_batch(message: telemetry_pb2.Batch, series: PropertyPath, limits: Limits) -> Batch:
     """Makes the checks of a series' batch that need no state."""
-    times_us = message.times_us[:]
-    lengths = [len(each) for each in (message.doubles, message.ints, message.values) if each]
+    offer_interpreter_lock()
+    times_us: list[int] = message.times_us[:]
+    doubles, ints, others = message.doubles, message.ints, message.values
+    lengths = [each for each in [len(doubles), len(ints), len(others)] if each]
     if lengths != [len(times_us)]:
         columns = " and ".join(map(str, lengths)) or "no"
         raise LedgerError(Code.BAD_BATCH, f"{series} has {len(times_us)} times, {columns} values")
     _check_times(series, times_us)
-    if message.values:
-        values = [from_wire(each, limits) for each in message.values]
+    if others:
+        values = [from_wire(each, limits) for each in others]
         work = sum([_VALUE_WORK + _checked_size(series, each) for each in values])
         return Batch(series, times_us, values, work)
-    column = message.ints[:] or _checked_doubles(series, message.doubles[:])
+    column: list[Any] = ints[:] if ints else _checked_doubles(series, doubles[:])
     return Batch(series, times_us, column, len(column) * _SAMPLE_WORK[type(column[0])])
 
 
 def _check_times(series: str, times_us: list[int]) -> None:
-    if not all(map(le, times_us, times_us[1:])):
-        index = next(i for i in range(1, len(times_us)) if times_us[i] < times_us[i - 1])
-        detail = f"in {series}, times_us[{index}] is less than the time before it"
-        raise LedgerError(Code.BAD_BATCH, detail)
+    for index in range(1, len(times_us)):
+        if times_us[index] < times_us[index - 1]:
+            detail = f"in {series}, times_us[{index}] is less than the time before it"
+            raise LedgerError(Code.BAD_BATCH, detail)
     first_us, last_us = times_us[0], times_us[-1]
     if first_us < 0:
         raise LedgerError(Code.BAD_SAMPLE_TIME, f"{first_us} in {series} is before 1970")
@@ -137,24 +157,29 @@ def _check_times(series: str, times_us: list[int]) -> None:
         raise LedgerError(Code.BAD_BATCH, detail)
 
 
-def _checked_doubles(series: str, doubles: list[float]) -> list[float]:
-    if not all(map(math.isfinite, doubles)):
-        index = next(i for i, each in enumerate(doubles) if not math.isfinite(each))
+def _checked_doubles(series: str, doubles: list[Any]) -> list[Any]:
+    least, greatest = _DOUBLE_RANGE
+    if all(least <= each <= greatest for each in doubles):
+        return doubles
+    finite = list(map(math.isfinite, doubles))
+    if not all(finite):
+        index = finite.index(False)
         raise LedgerError(Code.NOT_FINITE, f"in {series}, doubles[{index}] is {doubles[index]}")
-    if abs(extreme := max(doubles, key=abs)) > SAMPLE_MAGNITUDE_MAX:
-        raise LedgerError(Code.SAMPLE_TOO_LARGE, f"{extreme} in {series} could overflow a sum")
-    return doubles
+    detail = f"{max(doubles, key=abs)} in {series} could overflow a sum"
+    raise LedgerError(Code.SAMPLE_TOO_LARGE, detail)
 
 
-def _checked_size(series: str, value: CanonicalValue) -> int:
-    if type(value) in (int, float):
+def _checked_size(series: str, value: object) -> int:
+    offer_interpreter_lock()
+    if adding.is_number(value):
         raise LedgerError(Code.BAD_BATCH, f"in {series}, {value!r} is not in a column of numbers")
     return checked_sample_size(series, value)
 
 
-def checked_sample_size(series: str, value: CanonicalValue) -> int:
+def checked_sample_size(series: str, value: object) -> int:
     """Returns the canonical size of a sample's value, or raises SAMPLE_TOO_LARGE."""
-    if type(value) is float:
+    kind: object = type(value)
+    if kind is float:
         _checked_doubles(series, [value])
     if (size := len(encode(value))) > SAMPLE_BYTES_MAX:
         raise LedgerError(Code.SAMPLE_TOO_LARGE, f"a value of {series} has {size:,} bytes")
@@ -175,6 +200,7 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
     model = model_of(state, twin)
     origin = encoded_origin(context, operation.observed_at_us)
     for batch in operation.batches:
+        offer_interpreter_lock()
         if batch.times_us[-1] > context.time_us + SAMPLE_LEAD_US_MAX:
             lead_s = (batch.times_us[-1] - context.time_us) // 1_000_000
             detail = f"a sample of {batch.series} is {lead_s:,} seconds ahead of the ledger's time"
@@ -182,12 +208,13 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
         key = state_keys.series_key(twin.twin_id, batch.series)
         span = _load_span(state, key, twin, context.limits)
         values = _unchecked(batch, span) if model is None else _conformed(batch, model, guard)
-        salt = leaf_salt(context.salt, context.operation_index, batch.rule_path.encode())
+        at, path = context.operation_index, batch.rule_path
+        salt = leaf_salt(context.salt, at, path.encode())
         state.put(key, SeriesSpan.after(span, batch.times_us, values[-1]).encode(origin, salt))
         _add_to_totals(state, twin, batch, values, context)
         if context.details is not None:
-            at, samples = context.operation_index, (batch.times_us, values, span)
-            context.details.append(Detail(at, _RECORDED, twin.twin_id, batch.rule_path, *samples))
+            added = Detail(at, _RECORDED, twin.twin_id, path, batch.times_us, values, span)
+            context.details.append(added)
     return store_update(state, twin, context, _RECORDED)
 
 
@@ -214,7 +241,7 @@ def _conformed(batch: Batch, model: CompiledModel, guard: Guard) -> list[Any]:
 
 def _unchecked(batch: Batch, span: SeriesSpan | None) -> list[Any]:
     """Returns the values to store without a model: ints that follow a double are doubles."""
-    if span is not None and span.ends_in_double and type(batch.values[0]) is int:
+    if span is not None and type(batch.values[0]) is int and span.ends_in_double:
         return [numbers.double_if_equal(each) for each in batch.values]
     return batch.values
 
@@ -222,28 +249,24 @@ def _unchecked(batch: Batch, span: SeriesSpan | None) -> list[Any]:
 def _add_to_totals(
     state: StateDraft, twin: TwinRecord, batch: Batch, values: list[Any], context: Context
 ) -> None:
-    version = twin.version + 1
-    for period in periods_at(batch.times_us[0]):
-        key = TotalsKey(twin.twin_id, batch.series, period).encode()
-        if (raw := state.get(key)) is None:
-            totals = PeriodRecord(b"", 0, 0, None, None, 0.0, version, version, b"")
-        else:
-            totals = PeriodRecord.decode(raw)
-        digest = totals.digest
-        if period.is_hour:  # over the values as signed, which is how a history shows them
-            digest = chain_samples(digest or ZERO_HASH, batch.times_us, batch.values)
-        totals = totals._replace(
-            salt=chained_salt(context, key, raw),
-            samples=totals.samples + len(values),
-            last_version=version,
-            digest=digest,
-        )
-        state.put(key, (totals.with_numbers(values) if batch.numeric else totals).encode())
+    stem = TOTALS + f"{twin.twin_id}/{batch.series}/".encode()  # as in a TotalsKey
+    month, day, hour = periods_of_hour(batch.times_us[0] // HOUR_US)
+    for period in [month, day, hour]:
+        key = stem + period.name.encode()
+        raw = state.get(key)
+        salt = chained_salt(context, key, raw)
+        fields = adding.fields_after(raw, salt, twin.version + 1, len(values))
+        if batch.numeric:
+            adding.add_numbers(fields, values)
+        if period is hour:  # over the values as signed, which is how a history shows them
+            adding.add_to_digest(fields, batch.times_us, batch.values)
+        state.put(key, adding.encode_fields(fields))
 
 
 def _record_work(operation: Record, authors: int) -> int:
     work = 0
     for batch in operation.batches:
+        offer_interpreter_lock()
         work += _BATCH_WORK + rules_work(batch.series, authors) + batch.samples_work
     return work
 

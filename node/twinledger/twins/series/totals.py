@@ -8,24 +8,21 @@ of recording, so they do not depend on how the samples were cut into batches.
 from __future__ import annotations
 
 import re
-import struct
 from calendar import monthrange
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from datetime import date
-from functools import reduce
-from hashlib import sha256
-from itertools import product
-from operator import add
-from types import NoneType
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger import domains, names
-from twinledger.ledger.canonical import EPOCH, CanonicalValue, encode
+from twinledger.ledger import names
+from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.series.adding import add_numbers, encode_fields, read_fields
+from twinledger.twins.series.adding import chain_samples as chain_samples  # noqa: PLC0414
+from twinledger.twins.series.adding import sample_bytes as sample_bytes  # noqa: PLC0414
 
 TOTALS: Final = b"totals/"
 CALENDAR_END_US: Final = 253_402_300_800_000_000
@@ -33,8 +30,6 @@ CALENDAR_END_US: Final = 253_402_300_800_000_000
 
 _FIRST_DAY: Final = EPOCH.toordinal()
 _PERIOD: Final = re.compile(r"([0-9]{4})-([0-9]{2})(?:-([0-9]{2})(?:T([0-9]{2}))?)?")
-_NUMBER_SAMPLE: Final = struct.Struct(">qBd")
-"""A time and a canonical double."""
 
 
 class Period(NamedTuple):
@@ -65,7 +60,13 @@ class Period(NamedTuple):
 
 def periods_at(time_us: int) -> tuple[Period, Period, Period]:
     """Returns the month, the day and the hour that contain a time of the calendar."""
-    days, hour = divmod(time_us // HOUR_US, 24)
+    return periods_of_hour(time_us // HOUR_US)
+
+
+@lru_cache(maxsize=256)  # most samples are of the same few hours
+def periods_of_hour(hours: int) -> tuple[Period, Period, Period]:
+    """Returns what `periods_at` does, so many hours after 1970 began."""
+    days, hour = divmod(hours, 24)
     day = date.fromordinal(_FIRST_DAY + days)
     day_us, name = days * DAY_US, day.isoformat()
     hour_us, month_us = day_us + hour * HOUR_US, day_us - (day.day - 1) * DAY_US
@@ -130,58 +131,16 @@ class PeriodRecord(NamedTuple):
     revisions: int = 0
 
     def encode(self) -> bytes:
-        """Returns the canonical leaf.
-
-        Only a corrected period has the last two items. A verifier for protocol 1 then refuses the
-        leaf, and so cannot show its figures without saying that they were corrected.
-        """
-        return encode(list(self if self.revisions else self[:-2]))
+        """Returns the canonical leaf."""
+        return encode_fields(list(self))
 
     @classmethod
     def decode(cls, raw: bytes) -> PeriodRecord:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
-        fields: Any = decode_leaf(raw)
-        types = tuple(map(type, fields)) if type(fields) is list else ()
-        if types not in _RECORD_TYPES:
-            raise LedgerError(Code.DATA_DAMAGED, "the record of a period's totals")
-        return cls(*fields)
+        return cls(*read_fields(raw))
 
     def with_numbers(self, numbers: Sequence[float]) -> PeriodRecord:
         """Returns the record with more numbers in its totals. Of equal extremes the first stays."""
-        least, greatest = min(numbers), max(numbers)
-        return self._replace(
-            numbers=self.numbers + len(numbers),
-            min=least if self.min is None else min(self.min, least),
-            max=greatest if self.max is None else max(self.max, greatest),
-            # Not sum(): it compensates for rounding since Python 3.12.
-            sum=reduce(add, numbers, self.sum),
-        )
-
-
-_RECORD_TYPES: Final = frozenset(
-    (bytes, int, int, least, greatest, float, int, int, bytes, *corrected)
-    for least, greatest in [*product((int, float), repeat=2), (NoneType, NoneType)]
-    for corrected in [(), (int, int)]
-)
-
-
-def chain_samples(
-    digest: bytes, times_us: Iterable[int], values: Iterable[CanonicalValue]
-) -> bytes:
-    """Returns an hour's digest after more samples. Before the first one it is 32 zero bytes."""
-    prefix, pack = domains.SAMPLE, _NUMBER_SAMPLE.pack
-    for time_us, value in zip(times_us, values, strict=True):
-        sample = pack(time_us, 4, value) if type(value) is float else sample_bytes(time_us, value)
-        digest = sha256(prefix + digest + sample).digest()
-    return digest
-
-
-def sample_bytes(time_us: int, value: CanonicalValue) -> bytes:
-    """Returns a sample as a digest hashes it.
-
-    An int counts as the double that equals it, if there is one. So a file of samples can be checked
-    without knowing whether ``5`` was sent as an int or as a double.
-    """
-    if type(value) is float or (type(value) is int and float(value) == value):
-        return _NUMBER_SAMPLE.pack(time_us, 4, value)
-    return time_us.to_bytes(8, "big") + encode(value)
+        fields: list[Any] = list(self)
+        add_numbers(fields, list(numbers))
+        return PeriodRecord(*fields)

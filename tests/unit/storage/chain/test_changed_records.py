@@ -15,6 +15,7 @@ from twinledger.storage.chain.changed_records import (
     segment_bytes,
 )
 from twinledger.storage.disk.journal import Journal
+from twinledger.v1.mirror_service_pb2 import ChangedRecords, StateRecord
 
 Writes = Mapping[bytes, bytes | None]
 SMALL: Writes = {b"key": bytes(1000)}
@@ -41,6 +42,13 @@ def test_a_block_that_changed_nothing_differs_from_one_that_is_not_kept(tmp_path
     assert part is not None
     assert not part.records
     assert read_part(journal, 6, 0) is None
+
+
+def test_a_part_has_the_bytes_that_protobuf_writes_at_every_size() -> None:
+    for size in [*range(140), *range(16_365, 16_390), 1 << 21]:
+        writes = {b"k" * (size % 200 + 1): None, b"a": bytes(size)}
+        records = [StateRecord(key=key, value=value) for key, value in writes.items()]
+        assert encoded_parts(writes) == [ChangedRecords(records=records).SerializeToString()]
 
 
 def test_a_large_block_is_kept_in_parts_with_its_deletions(tmp_path: Path) -> None:

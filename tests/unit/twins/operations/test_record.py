@@ -71,6 +71,20 @@ def test_totals_do_not_depend_on_the_cuts_between_batches_nor_on_the_column():
         assert totals(parts, HOUR).digest == whole.digest
 
 
+@pytest.mark.parametrize(
+    ("values", "figures"),
+    [
+        ([5, 5.0], "(5, 5, 10.0)"),
+        ([-0.0, 0.0], "(-0.0, -0.0, 0.0)"),
+        ([2.0**53, 2**53 + 1], "(9007199254740992.0, 9007199254740993, 1.8014398509481984e+16)"),
+        ([2**63 - 1, "off", -(2**63)], "(-9223372036854775808, 9223372036854775807, 0.0)"),
+    ],
+)
+def test_extremes_keep_their_type_and_sign(values: list[Any], figures: str):
+    chain = recorded(*[batch("t", [1], [each]) for each in values])
+    assert repr(totals(chain, MONTH)[3:6]) == figures
+
+
 def test_ints_after_a_double_are_doubles_unless_none_equals_them():
     chain = recorded(batch("t", [1], [0.5]), batch("t", [2, 3], [2**53 + 1, -5]))
     stored = (series(chain).value, totals(chain, HOUR).min, totals(chain, HOUR).max)
