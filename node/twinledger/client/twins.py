@@ -45,12 +45,13 @@ if TYPE_CHECKING:
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
     from twinledger.client.reading import streams, twin_rules
-    from twinledger.client.reading.series import recorded_samples
+    from twinledger.client.reading.series import filled_hours, recorded_samples
 else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
     corrector_module = deferred("twinledger.client.correcting.corrector")
     migrating = deferred("twinledger.client.migrating")
+    filled_hours = deferred("twinledger.client.reading.series.filled_hours")
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
     streams = deferred("twinledger.client.reading.streams")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
@@ -713,11 +714,11 @@ class Twins:
     ) -> AsyncGenerator[Totals, None]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
-        Pages of 500 hours are fetched as needed, each at its own height and with one proof.
+        They are fetched as needed, so not all at one height. Empty ones are proven too.
         """
-        for page, request in enumerate(twin_requests.hourly_pages(twin_id, series, start, end)):
-            hours = await self._reads.totals(request, None)
-            if page == 0 and not any(each.count for each in hours):
+        from_us, to_us = microseconds(start), microseconds(end)
+        async for hours in filled_hours.every_hour(self._reads, twin_id, series, from_us, to_us):
+            if hours[0].from_us == from_us and not any(each.count for each in hours):
                 await warn_if_no_series(self._session, twin_id, series)
             for hour in hours:
                 yield hour
@@ -749,9 +750,8 @@ class Twins:
                 whose days do not begin at a full hour of UTC.
         """
         requests = twin_requests.calendar_periods(twin_id, series, (start, end), every, tz)
-        for position, request in enumerate(requests):
-            totals = (await self._reads.totals(request, None))[0]
-            if position == 0 and not totals.count:
+        async for totals in filled_hours.every_step(self._reads, requests):
+            if totals.from_us == requests[0].from_us and not totals.count:
                 await warn_if_no_series(self._session, twin_id, series)
             yield totals
 

@@ -9,7 +9,10 @@ under the trusted head.
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from twinledger.consortium.witnesses import check_certificate
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint, head_of
@@ -17,8 +20,13 @@ from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadAnchor, decode_c
 from twinledger.proofs.checking.recovery import truncated
 from twinledger.proofs.checking.trust import TrustState, witnesses_of
 from twinledger.proofs.checking.twins import checked_leaves
-from twinledger.proofs.claims import Claim, HeadClaim, TwinClaim
+from twinledger.proofs.claims import Claim, HeadClaim, StateClaim, TwinClaim
 from twinledger.proofs.verify import check_claim, verify
+
+if TYPE_CHECKING:
+    from twinledger.proofs.checking import reads
+else:
+    reads = deferred("twinledger.proofs.checking.reads")
 
 
 def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
@@ -74,6 +82,9 @@ def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, BlockHeader]
     if isinstance(claim, TwinClaim):
         # Describing a twin costs as much as checking it, and a read does not use the description.
         return claim, checked_leaves(claim.id, claim.twin, claim.leaves, trust.head)[0]
+    if isinstance(claim, StateClaim):
+        # The client compares the keys with its question, so unlike a file's they may leave gaps.
+        return claim, reads.checked_values(claim, trust.head)
     return claim, check_claim(claim, trust.head).header
 
 

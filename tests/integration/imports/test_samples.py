@@ -67,7 +67,7 @@ def test_saved_options_read_the_next_file_also_from_standard_input(command, file
 
 def test_a_file_that_has_grown_is_compared_by_digests_alone(file, ledger, monkeypatch):
     ledger.imports.load(file(*table([1, 2.5, 3])), twin="grown")
-    monkeypatch.delattr(recorded_hours, "read_samples")
+    monkeypatch.delattr(recorded_hours, "samples_of_hours")
     plan = ledger.imports.plan(file(*table([1.0, 2.5, 3, 4, 5])), twin="grown")
     assert (plan.new.samples, plan.present.samples) == (2, 3)
     ledger.imports.run(plan)

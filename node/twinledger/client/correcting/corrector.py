@@ -16,7 +16,7 @@ from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, 
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import warn_if_no_series
-from twinledger.client.reading.series.corrected_hours import hour_of
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation

@@ -10,7 +10,8 @@ from typing import Any
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.series.corrected_hours import corrections_of_hours, hour_of
+from twinledger.client.reading.series.corrected_hours import corrections_of_hours
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.series.recorded_samples import HourReading
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples, checked_samples

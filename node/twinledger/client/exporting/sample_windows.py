@@ -5,20 +5,20 @@ the same history would be read once for each. The order does not depend on where
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from itertools import groupby
-from typing import Final
+from typing import Final, TypeVar
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
-from twinledger.client.exporting.spool import SeriesSpan, SpooledTwin
+from twinledger.client.exporting.spool import SpooledTwin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import SeriesHour
+from twinledger.client.reading.series.filled_hours import hours_where
 from twinledger.client.reading.series.recorded_samples import samples_of_hours
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
-from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.writers.writer import HourOfSamples
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
@@ -29,6 +29,7 @@ WINDOW_SAMPLES_MAX: Final = 100_000
 _TOTALS_MAX: Final = 20_000
 """The most hours, of all series together, whose totals are in memory."""
 
+Result = TypeVar("Result")
 _Hours = Mapping[SeriesHour, Totals]
 
 
@@ -60,7 +61,7 @@ class SampleWindows:
         first = min(each.earliest_us for each in self._series) // HOUR_US
         last = max(each.latest_us for each in self._series) // HOUR_US
         missing = sum(each.samples for each in self._series)
-        async for hours in self._filled_hours(self._series, range(first, last + 1)):
+        async for hours in self._filled_hours(range(first, last + 1)):
             for window in _windows(hours):
                 samples = sorted(await self._available(window), key=_hour_and_series)
                 missing -= sum(len(each.values) for each in samples)
@@ -70,49 +71,48 @@ class SampleWindows:
             raise LedgerError(Code.ANSWER_UNPROVEN, detail)
         self.pruned = missing
 
-    async def _filled_hours(
-        self, series: Sequence[SeriesSpan], numbers: range
-    ) -> AsyncIterator[_Hours]:
-        """Yields the totals of the hours with samples. Halving makes an empty decade one call."""
-        hourly = len(numbers) <= min(PAGE_SIZE, max(_TOTALS_MAX // len(series), 1))
-        totals = await self._totals(series, numbers, hourly=hourly)
-        if hourly:
-            yield totals
-        elif names := {name for name, _ in totals}:
-            filled, middle = [each for each in series if each.name in names], len(numbers) // 2
-            for half in (numbers[:middle], numbers[middle:]):
-                async for hours in self._filled_hours(filled, half):
+    async def _filled_hours(self, numbers: range) -> AsyncIterator[_Hours]:
+        """Yields the totals of the hours that had samples at the height, as many as fit at once."""
+        most = len(numbers) * len(self._series)
+        if most > _TOTALS_MAX:
+            most = sum((await self._of_each(self._hours_at_most, numbers)).values())
+        if most > _TOTALS_MAX and len(numbers) > 1:
+            for half in (numbers[: len(numbers) // 2], numbers[len(numbers) // 2 :]):
+                async for hours in self._filled_hours(half):
                     yield hours
+        elif most:
+            totals = await self._of_each(self._hours, numbers)
+            yield {(name, each.from_us): each for name, own in totals.items() for each in own}
 
-    async def _totals(
-        self, series: Sequence[SeriesSpan], numbers: range, *, hourly: bool
-    ) -> _Hours:
-        """Returns the totals that had samples at the height, of each hour or of the whole range."""
-        turns = asyncio.Semaphore(READ_AHEAD)
+    async def _hours_at_most(self, series: str, times_us: range) -> int:
+        request = twin_requests.totals(self._twin_id, series, times_us.start, times_us.stop)
+        (totals,) = await self._reads.totals(request, None)
+        return min(totals.count + totals.corrections, len(times_us) // HOUR_US)
 
-        async def of_series(span: SeriesSpan) -> list[Totals]:
+    async def _hours(self, series: str, times_us: range) -> list[Totals]:
+        query = self._reads, self._twin_id, series, times_us
+        hours = hours_where(*query, lambda it: 0 < it.first_version <= self._version)
+        return [each async for each in hours]
+
+    async def _of_each(
+        self, read: Callable[[str, range], Awaitable[Result]], numbers: range
+    ) -> dict[str, Result]:
+        """Returns what `read` does for each series that meets some hours, given those times."""
+        turns, tasks = asyncio.Semaphore(READ_AHEAD), dict[str, asyncio.Task[Result]]()
+
+        async def in_turn(series: str, times_us: range) -> Result:
+            async with turns:
+                return await read(series, times_us)
+
+        for span in self._series:
             start = max(numbers.start, span.earliest_us // HOUR_US)
             stop = min(numbers.stop, span.latest_us // HOUR_US + 1)
-            if start >= stop:
-                return []
-            request = twin_requests.totals(
-                self._twin_id, span.name, start * HOUR_US, stop * HOUR_US
-            )
-            request.hourly = hourly
-            async with turns:
-                return await self._reads.totals(request, None)
-
-        tasks = [asyncio.create_task(of_series(each)) for each in series]
+            if times_us := range(start * HOUR_US, stop * HOUR_US):
+                tasks[span.name] = asyncio.create_task(in_turn(span.name, times_us))
         try:
-            answers = await asyncio.gather(*tasks)
+            return dict(zip(tasks, await asyncio.gather(*tasks.values()), strict=True))
         finally:
-            await cancel_and_wait(*tasks)
-        return {
-            (span.name, each.from_us): each
-            for span, answer in zip(series, answers, strict=True)
-            for each in answer
-            if 0 < each.first_version <= self._version
-        }
+            await cancel_and_wait(*tasks.values())
 
     async def _available(self, window: _Hours) -> list[HourOfSamples]:
         """Returns those hours of a window whose blocks some node has.

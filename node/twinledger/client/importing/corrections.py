@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from twinledger.client.importing.findings import value_text
 from twinledger.client.importing.staging import StagedSeries
-from twinledger.client.reading.series.corrected_hours import hour_of
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.exchange.records import Position
 from twinledger.ledger.canonical import Timestamp
 from twinledger.twins.series.corrections import SampleChange

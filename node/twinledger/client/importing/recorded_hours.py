@@ -21,15 +21,16 @@ from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
     corrections_of_hours,
     former_samples,
-    hour_of,
+    hour_key,
 )
-from twinledger.client.reading.series.recorded_samples import read_samples
+from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.reading.series.recorded_samples import samples_of_hours
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.twins.series.range_totals import Totals
 from twinledger.twins.series.totals import chain_samples
 
@@ -79,13 +80,14 @@ class RecordedHours:
         request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
         # A series that this identity may not read is not listed. Asking then fails, as it should.
         if not twin.partial and not any(first < to_us and last >= from_us for first, last in spans):
-            whole_range = await self._reads.totals(request, None) if self._has_corrections else []
-            if not any(each.corrections for each in whole_range):  # it may have had samples here
+            if not self._has_corrections:
                 return {}
-        request.hourly = True
-        return {
-            it.from_us: it for it in await self._reads.totals(request, None) if it.first_version
-        }
+            # It may have had samples here. A range has fewer periods than a dense window has hours.
+            is_dense = to_us - from_us <= len(hours) * DAY_US
+            if is_dense and not (await self._reads.totals(request, None))[0].corrections:
+                return {}
+        keys = [hour_key(series.twin_id, series.path, start_of(each)) for each in hours]
+        return {it.from_us: it for it in await self._reads.period_totals(keys) if it.first_version}
 
     async def _fetched(
         self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
@@ -93,12 +95,11 @@ class RecordedHours:
         """Returns the recorded samples of some hours; None for an hour whose blocks are pruned."""
         if not starts:
             return {}
-        count = sum(it.count for start, it in totals.items() if starts[0] <= start <= starts[-1])
-        if len(starts) == 1 or count <= _WINDOW_SAMPLES:
-            span = Timestamp(starts[0]), Timestamp(starts[-1] + HOUR_US)
+        hours = {(series.path, start): totals[start] for start in starts}
+        if len(starts) == 1 or sum(each.count for each in hours.values()) <= _WINDOW_SAMPLES:
             try:
-                samples = await read_samples(
-                    self._session, self._reads, series.twin_id, series.path, *span
+                samples, _ = await samples_of_hours(
+                    self._session, self._reads, series.twin_id, hours, INT_MAX
                 )
             except LedgerError as error:
                 if error.code is not Code.PRUNED:
@@ -107,7 +108,7 @@ class RecordedHours:
                     return {starts[0]: None}
             else:
                 by_hour = defaultdict[int, list[tuple[int, Any]]](list)
-                for sample in samples:
+                for sample in samples[series.path]:
                     by_hour[hour_of(sample[0])].append(sample)
                 return {start: by_hour[start] for start in starts}
         earlier = await self._fetched(series, starts[: len(starts) // 2], totals)
@@ -124,8 +125,7 @@ def windows(hours: Iterable[Hour]) -> Iterator[list[Hour]]:
     window: list[Hour] = []
     count = 0
     for hour in hours:
-        is_far = window and start_of(hour) - start_of(window[0]) >= PAGE_SIZE * HOUR_US
-        if is_far or count >= _WINDOW_SAMPLES:
+        if len(window) == PAGE_SIZE or count >= _WINDOW_SAMPLES:
             yield window
             window, count = [], 0
         window.append(hour)

@@ -36,11 +36,13 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
 from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
-from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.range_totals import PERIODS_MAX, Totals, combined
+from twinledger.twins.series.totals import TotalsKey
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
@@ -154,6 +156,32 @@ class PlainReads:
             return [totals_from_message(each) for each in response.totals]
 
         return await self._session.read(attempt, timeout_seconds)
+
+    async def period_totals(self, keys: Sequence[TotalsKey]) -> list[Totals]:
+        """Returns the totals of up to a page of periods of one series, given oldest first."""
+        twin_id, series, (from_us, _, _) = keys[0]
+        periods, to_us = [key.period for key in keys], keys[-1].period.to_us
+        request = partial(
+            twin_service_pb2.GetTotalsRequest,
+            twin_id=twin_id,
+            series=series,
+            from_us=from_us,
+            to_us=to_us,
+        )
+        if to_us - from_us == len(keys) * HOUR_US:
+            return await self.totals(request(hourly=True), None)
+        answers = await self.totals(request(periods=[each.name for each in periods]), None)
+        if len(answers) == len(keys):
+            return answers
+        # A node of release 1.1.0 or earlier has answered for the whole range.
+        if not any(each.first_version for each in answers):
+            return [Totals(each.from_us, each.to_us) for each in periods]
+        if to_us - from_us <= PERIODS_MAX * HOUR_US:
+            hours = {it.from_us: it for it in await self.totals(request(hourly=True), None)}
+            starts_us = (range(each.from_us, each.to_us, HOUR_US) for each in periods)
+            return [combined([hours[it] for it in each]) for each in starts_us]
+        middle = len(keys) // 2
+        return await self.period_totals(keys[:middle]) + await self.period_totals(keys[middle:])
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

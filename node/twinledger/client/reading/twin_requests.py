@@ -1,16 +1,14 @@
 """Builds the requests about twins that plain and proven reads both take."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from datetime import date
 from typing import TYPE_CHECKING, Final
 
-from twinledger.arguments.forms import Time
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
-from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
 from twinledger.twins.series.range_totals import check_range
@@ -37,18 +35,6 @@ def totals(
     return twin_service_pb2.GetTotalsRequest(
         twin_id=twin_id, series=series, from_us=from_us, to_us=to_us
     )
-
-
-def hourly_pages(
-    twin_id: str, series: str, start: Time, end: Time
-) -> Iterator[twin_service_pb2.GetTotalsRequest]:
-    """Yields a request for each page of the hours of a range."""
-    from_us, to_us, page_us = microseconds(start), microseconds(end), PAGE_SIZE * HOUR_US
-    check_range(from_us, to_us)
-    for time_us in range(from_us, to_us, page_us):
-        request = totals(twin_id, series, time_us, min(time_us + page_us, to_us))
-        request.hourly = True
-        yield request
 
 
 def calendar_periods(

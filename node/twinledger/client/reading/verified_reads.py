@@ -54,6 +54,7 @@ from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
+from twinledger.twins.series.totals import TotalsKey
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
@@ -235,13 +236,20 @@ class VerifiedReads:
         keys = covering_keys(
             request.twin_id, request.series, request.from_us, request.to_us, hourly=request.hourly
         )
+        periods = await self.period_totals(keys, timeout_seconds)
+        return periods if request.hourly else [combined(periods)]
+
+    async def period_totals(
+        self, keys: Sequence[TotalsKey], timeout_seconds: float | None = None
+    ) -> list[Totals]:
+        """Returns the totals of up to a page of periods of one series, given oldest first."""
         answer = await self._light.ask(
             proofs.state([key.encode() for key in keys]), timeout_seconds
         )
         periods = of_periods(keys, {each.key: each.value for each in answer.claim.values}.get)
         if not any(each.count for each in periods):  # a twin that does not exist has none either
-            await verified_access.twin_version(self._light, request.twin_id, timeout_seconds)
-        return periods if request.hourly else [combined(periods)]
+            await verified_access.twin_version(self._light, keys[0].twin_id, timeout_seconds)
+        return periods
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

@@ -80,13 +80,20 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
     )
 
 
-def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
-    """Checks the claim of state values, which may be the totals of a series."""
+def checked_values(claim: StateClaim, head: Checkpoint) -> BlockHeader:
+    """Checks each value of a claim by itself, and returns the header of their block."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
         check_ascending([each.key for each in claim.values])
         for each in claim.values:
             check_value(header, each)
+    return header
+
+
+def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
+    """Checks the claim of state values, which may be the totals of a series."""
+    header = checked_values(claim, head)
+    with errors_as(Code.PROOF_STATE):
         totals = totals_in(claim)
     statements = [
         f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"

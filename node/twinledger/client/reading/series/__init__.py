@@ -1,4 +1,5 @@
 """Reads of a series that are composed of other reads, and proven by its totals.
 
-``corrected_hours`` finds hours and their corrections; ``recorded_samples`` reads the samples.
+``filled_hours`` finds the hours, ``corrected_hours`` reads their corrections, and
+``recorded_samples`` their samples.
 """

@@ -18,9 +18,9 @@ from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.series.corrected_hours import (
     SeriesHour,
     corrections_of_hours,
-    hour_of,
     read_corrections,
 )
+from twinledger.client.reading.series.filled_hours import hour_of, hours_where
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PAGE_SIZE, batch_values
@@ -62,8 +62,10 @@ async def read_samples(
             if each.name == series:
                 first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
-    hours = await _filled_hours(reads, twin_id, series, numbers) if numbers else {}
-    wanted = {(series, hour_us): totals for hour_us, totals in hours.items()}
+    times_us = range(numbers.start * HOUR_US, numbers.stop * HOUR_US)
+    wanted = {
+        (series, it.from_us): it async for it in hours_where(reads, twin_id, series, times_us)
+    }
     samples = (await samples_of_hours(session, reads, twin_id, wanted, last_version))[0][series]
     is_wanted = [from_us <= each < to_us for each in samples.times_us]
     samples.times_us = [*compress(samples.times_us, is_wanted)]
@@ -92,28 +94,6 @@ def _bounds(session: Session, start: Time | None, end: Time | None) -> tuple[int
         raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
     # No sample is ahead of the ledger by as much as an hour.
     return from_us, min(to_us, hour_of(session.time.now_us) + 2 * HOUR_US)
-
-
-async def _filled_hours(
-    reads: Reads, twin_id: str, series: str, numbers: range
-) -> dict[int, Totals]:
-    """Returns the totals of the hours that ever had samples, by their first microsecond.
-
-    Hours are numbered from 1970. A long range is halved, so that an empty decade costs one call.
-    """
-    request = pb.GetTotalsRequest(
-        twin_id=twin_id,
-        series=series,
-        from_us=numbers.start * HOUR_US,
-        to_us=numbers.stop * HOUR_US,
-        hourly=len(numbers) <= PAGE_SIZE,
-    )
-    filled = {it.from_us: it for it in await reads.totals(request, None) if it.first_version}
-    if request.hourly or not filled:
-        return filled
-    middle = len(numbers) // 2
-    earlier = await _filled_hours(reads, twin_id, series, numbers[:middle])
-    return earlier | await _filled_hours(reads, twin_id, series, numbers[middle:])
 
 
 async def samples_of_hours(

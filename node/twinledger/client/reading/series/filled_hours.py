@@ -1,0 +1,174 @@
+"""Finds the hours of a series that have samples or corrections, without reading the empty ones.
+
+The search descends from months to days to hours, and only into periods that have what is wanted.
+Most series keep a schedule, so it first reads the parts that were filled in the periods before.
+If their samples add up to those of the whole period, its other parts are proven to be empty.
+"""
+
+from bisect import bisect_left
+from collections.abc import AsyncGenerator, Callable, Sequence
+from operator import attrgetter
+from typing import Final
+
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.twins.series.range_totals import Totals, check_range, covering_keys
+from twinledger.twins.series.totals import TotalsKey, periods_at
+from twinledger.v1.twin_service_pb2 import GetTotalsRequest
+
+STRIDE_US: Final = 10_000 * DAY_US
+"""So long a range has fewer periods than one page."""
+_SHORT_US: Final = 3 * DAY_US
+"""The hours of so short a range cost less than a further call."""
+_FIRST_BATCH: Final = 3
+_BATCH: Final = 100
+"""So many periods are divided at once; fewer at first, when the schedule is not known."""
+_FEW_STEPS: Final = 31
+"""So many steps of a calendar are read one by one, however empty they are."""
+
+HasAny = Callable[[Totals], int]
+"""Whether a period has what is wanted. If one has, then so have its day and its month."""
+
+ever_filled: Final[HasAny] = attrgetter("first_version")
+"""Also true of a period whose samples were all withdrawn."""
+
+
+def hour_of(time_us: int) -> int:
+    """Returns the first microsecond of a time's hour."""
+    return time_us - time_us % HOUR_US
+
+
+async def hours_where(
+    reads: Reads,
+    twin_id: str,
+    series: str,
+    times_us: range,
+    has_any: HasAny = ever_filled,
+    *,
+    backwards: bool = False,
+) -> AsyncGenerator[Totals, None]:
+    """Yields the hours that meet a range of times and have what `has_any` counts, in order."""
+    step = -1 if backwards else 1
+    end_us = hour_of(times_us.stop - 1) + HOUR_US if times_us else 0
+    for from_us in range(hour_of(max(times_us.start, 0)), end_us, STRIDE_US)[::step]:
+        to_us = min(from_us + STRIDE_US, end_us)
+        keys = covering_keys(twin_id, series, from_us, to_us, hourly=to_us - from_us <= _SHORT_US)
+        to_days, to_hours = (_Divider(reads, keys[0], each) for each in (DAY_US, HOUR_US))
+        months = [*filter(has_any, await reads.period_totals(keys))][::step]
+        while months:
+            days = [*filter(has_any, await to_days.take(months))][::step]
+            while days:
+                for hour in [*filter(has_any, await to_hours.take(days))][::step]:
+                    yield hour
+
+
+class _Divider:
+    """Divides the months of one series into days, or its days into hours."""
+
+    def __init__(self, reads: Reads, key: TotalsKey, part_us: int) -> None:
+        """`key` is any key of the series, and `part_us` the length of a day or an hour."""
+        self._reads, self._key, self._part_us = reads, key, part_us
+        self._usual_us = set[int]()
+        """Where the filled parts of the last batch began within their periods."""
+
+    async def take(self, periods: list[Totals]) -> list[Totals]:
+        """Removes the first periods from a list, and returns their filled parts, oldest first.
+
+        A period that is no longer than a part is returned as it is.
+        """
+        size = _BATCH if self._usual_us else _FIRST_BATCH
+        short, wholes = list[Totals](), list[Totals]()
+        while periods and len(wholes) < size:
+            each = periods.pop(0)
+            (wholes if each.to_us - each.from_us > self._part_us else short).append(each)
+        parts = await self._read(wholes, is_usual=True)
+        incomplete = [each for each in wholes if not _adds_up(each, parts[each.from_us])]
+        for from_us, others in (await self._read(incomplete, is_usual=False)).items():
+            parts[from_us] += others
+        self._usual_us = {it.from_us - from_us for from_us, own in parts.items() for it in own}
+        short += (it for own in parts.values() for it in own)
+        return sorted(short, key=attrgetter("from_us"))
+
+    async def _read(self, wholes: Sequence[Totals], *, is_usual: bool) -> dict[int, list[Totals]]:
+        """Returns the filled ones among the usual or the other parts, by their period's start."""
+        twin_id, series, _ = self._key
+        level = -1 if self._part_us == HOUR_US else -2
+        starts_us = {
+            from_us: whole.from_us
+            for whole in wholes
+            for from_us in range(whole.from_us, whole.to_us, self._part_us)
+            if (from_us - whole.from_us in self._usual_us) == is_usual
+        }
+        keys = [TotalsKey(twin_id, series, periods_at(each)[level]) for each in sorted(starts_us)]
+        parts: dict[int, list[Totals]] = {each.from_us: [] for each in wholes}
+        for start in range(0, len(keys), PAGE_SIZE):
+            page = await self._reads.period_totals(keys[start : start + PAGE_SIZE])
+            for part in filter(ever_filled, page):
+                parts[starts_us[part.from_us]].append(part)
+        return parts
+
+
+def _adds_up(whole: Totals, parts: Sequence[Totals]) -> bool:
+    """Returns whether some parts of a period are all that were ever filled.
+
+    A count does not show a part whose samples were withdrawn. And the parts are read later than the
+    whole, so a sample that one has gained meanwhile could stand in for that of another.
+    """
+    is_comparable = not whole.revisions and all(
+        each.last_version <= whole.last_version for each in parts
+    )
+    return is_comparable and sum(each.count for each in parts) == whole.count
+
+
+async def every_hour(
+    reads: Reads, twin_id: str, series: str, from_us: int, to_us: int
+) -> AsyncGenerator[list[Totals], None]:
+    """Yields the totals of all hours of a range, a page at a time. Raises BAD_REQUEST."""
+    check_range(from_us, to_us)
+    hours_us, is_dense = range(from_us, to_us, HOUR_US), True
+    while hours_us:
+        # The first page is read hour by hour, as is each after one that was mostly filled.
+        size = PAGE_SIZE if is_dense else 10 * PAGE_SIZE
+        page_us, hours_us = hours_us[:size], hours_us[size:]
+        if is_dense:
+            keys = covering_keys(twin_id, series, page_us.start, page_us.stop, hourly=True)
+            page = await reads.period_totals(keys)
+        else:
+            filled = {it.from_us: it async for it in hours_where(reads, twin_id, series, page_us)}
+            page = [filled.get(each) or Totals(each, each + HOUR_US) for each in page_us]
+        is_dense = 2 * sum(each.count > 0 for each in page) > len(page)
+        yield page
+
+
+async def every_step(
+    reads: Reads, steps: Sequence[GetTotalsRequest]
+) -> AsyncGenerator[Totals, None]:
+    """Yields the totals of adjacent ranges of one series, such as the days of a zone."""
+    for start in range(0, len(steps), PAGE_SIZE):
+        page = steps[start : start + PAGE_SIZE]
+        empty_us = await _empty_steps(reads, page)
+        for step in page:
+            if step.from_us in empty_us:
+                yield Totals(step.from_us, step.to_us)
+            else:
+                yield (await reads.totals(step, None))[0]
+
+
+async def _empty_steps(reads: Reads, steps: Sequence[GetTotalsRequest]) -> set[int]:
+    """Returns the starts of the empty ones among adjacent ranges; none if they may be few."""
+    twin_id, series = steps[0].twin_id, steps[0].series
+    times_us = range(steps[0].from_us, steps[-1].to_us)
+    if len(steps) <= _FEW_STEPS or len(times_us) > STRIDE_US:
+        return set()
+    request = twin_requests.totals(twin_id, series, times_us.start, times_us.stop)
+    (whole,) = await reads.totals(request, None)
+    if whole.count + whole.corrections >= len(steps):
+        return set()
+    filled_us = [each.from_us async for each in hours_where(reads, twin_id, series, times_us)]
+    return {
+        each.from_us
+        for each in steps
+        if bisect_left(filled_us, each.from_us) == bisect_left(filled_us, each.to_us)
+    }
