@@ -194,7 +194,10 @@ def _to_value(record: Any) -> CanonicalValue:
     if not _is_record(kind):
         return cast("CanonicalValue", record)
     optional = _optional(kind)
-    entries = {name: _to_value(getattr(record, name)) for name in _hints(kind)}
+    entries = {}
+    for name in _hints(kind):
+        value = getattr(record, name)
+        entries[name] = value if type(value) is bytes else _to_value(value)
     if not optional:
         return entries
     return {name: each for name, each in entries.items() if each or name not in optional}
@@ -214,7 +217,8 @@ def _reader(kind: Any) -> Callable[[Any], Any]:
     """Returns the function that reads a value of a type, which is thus inspected only once."""
     if _is_record(kind):
         readers = {name: _reader(hint) for name, hint in _hints(kind).items()}
-        return partial(_read_fields, kind, readers)
+        is_flat = all(hint is bytes for hint in _hints(kind).values())
+        return partial(_read_flat if is_flat else _read_fields, kind, readers)
     if get_origin(kind) is tuple:
         read_item = _reader(get_args(kind)[0])
         return lambda value: tuple([read_item(item) for item in _exactly(list, value)])
@@ -222,6 +226,14 @@ def _reader(kind: Any) -> Callable[[Any], Any]:
         read_present = _reader(get_args(kind)[0])
         return lambda value: None if value is None else read_present(value)
     return partial(_exactly, kind)
+
+
+def _read_flat(kind: Any, readers: dict[str, Callable[[Any], Any]], value: Any) -> Any:
+    """Reads a record that has only bytes, such as each of a twin's leaves, in fewer steps."""
+    has_fields = type(value) is dict and value.keys() == readers.keys()
+    if has_fields and {*map(type, value.values())} == {bytes}:
+        return kind(**value)
+    return _read_fields(kind, readers, value)
 
 
 def _read_fields(kind: Any, readers: dict[str, Callable[[Any], Any]], value: Any) -> Any:

@@ -31,6 +31,7 @@ AUDITOR: Any = SimpleNamespace(
         identity=IdentityName("utility/auditor"), member="utility", role=Role.AUDITOR
     ),
     recheck=lambda: None,
+    block_time_us=lambda state: state.header(state.applied_height or 0).time_us,
     now_us=lambda: 0,
 )
 """Reads everything."""

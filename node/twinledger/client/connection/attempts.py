@@ -292,7 +292,8 @@ class Attempts:
                         self.refusals.overrule(node)
                         return answer
         finally:
-            await cancel_and_wait(*tries)
+            if tries:
+                await cancel_and_wait(*tries)
 
     def _next(
         self,

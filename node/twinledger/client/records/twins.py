@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from twinledger.client.operations import Operation
@@ -76,8 +77,13 @@ def _property(message: twin_service_pb2.Property) -> Property:
         PropertyPath(message.path),
         _section(message.section),
         from_message(message.value),
-        origin_from_message(message.origin),
+        _shared_origin(message.origin.SerializeToString()),
     )
+
+
+@lru_cache(maxsize=8)  # the properties of one write have one origin, which costs most to convert
+def _shared_origin(raw: bytes) -> Origin:
+    return origin_from_message(twin_service_pb2.Origin.FromString(raw))
 
 
 def _relationship(message: twin_service_pb2.Relationship) -> Relationship:

@@ -100,6 +100,8 @@ class Authenticator:
     """A height that the ledger is known to have reached. Until then this node may lack a key."""
     obstacle: Callable[[], str] = str
     """Returns a sentence on why this node cannot catch up, if it knows."""
+    block_time: tuple[int, int] = (-1, 0)
+    """The height that was read last, and its time. Reader threads replace it as a whole."""
     _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
     _names_in: tuple[Consortium, frozenset[str]] | None = None
 
@@ -229,6 +231,13 @@ class Caller:
         """Returns the node's time."""
         return self._authenticator.clock.now_us()
 
+    def block_time_us(self, state: ChainReader) -> int:
+        """Returns the time of a state's newest block, which most reads in a row share."""
+        height, known = state.applied_height or 0, self._authenticator.block_time
+        if known[0] != height:
+            known = self._authenticator.block_time = height, state.header(height).time_us
+        return known[1]
+
     def take(self, count: int) -> int:
         """Counts up to `count` requests against the rate limit; returns how many are allowed."""
         return self._authenticator.rates.take(self.record.identity, count, self._per_second)
@@ -265,8 +274,7 @@ def visibility_of(caller: Caller, state: ChainReader) -> Visibility[ChainReader]
     Raises the errors of `Caller.recheck`.
     """
     caller.recheck()
-    block_time_us = state.header(state.applied_height or 0).time_us
-    return Visibility(state, caller.record, max(caller.now_us(), block_time_us))
+    return Visibility(state, caller.record, max(caller.now_us(), caller.block_time_us(state)))
 
 
 def _protocol_in(metadata: Iterable[tuple[str, str | bytes]]) -> int:

@@ -348,6 +348,7 @@ def _answer_each(
 ) -> Callable[..., Any]:
     """Returns the handler of a stream on which each request is treated as a unary call."""
     control = interceptor.admission.control
+    invariant(iscoroutinefunction(call), f"{interceptor.path} repeats a coroutine")
 
     async def handle(requests: Requests, context: Context) -> None:
         caller = interceptor.enter(context)
@@ -360,8 +361,7 @@ def _answer_each(
             # The call itself has paid for its first request.
             current = caller if is_first else interceptor.enter(context)
             arguments = request_type.parse(raw), *interceptor.arguments(context, current)
-            account = interceptor.sender(context, current)
-            return _serialized(await interceptor.answer(account, call, *arguments))
+            return _serialized(await call(*arguments))
 
         async with control.open(sender, repeats=True) as open_call:
             for number in count():

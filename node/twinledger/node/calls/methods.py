@@ -75,7 +75,7 @@ def rpc(
     The handler takes the request. For PER_CALLER and LEDGER_READERS it also takes the `Caller`, and
     for NODES the calling node's certificate. A coroutine, or the async generator of a stream, runs
     on the event loop. A plain function runs in a thread of `ReaderThreads` and may read the disk.
-    The handler of a stream that `repeats` is called for each request, like that of a unary method.
+    The handler of a stream that `repeats` is a coroutine, which is called for each request.
     """
 
     def declare(handler: Handler) -> Handler:

@@ -67,10 +67,16 @@ class ReadEnded(Exception):  # noqa: N818 - nothing went wrong
         self.refusal = refusal
 
 
+class _Flag:
+    """Set by one thread and polled by another. Nobody waits for it, so it needs no lock."""
+
+    is_set = False
+
+
 class _Read(threading.local):
     """The state of the current thread's read."""
 
-    left: threading.Event | None = None
+    left: _Flag | None = None
     """Set when the caller has left; None in a thread that is not reading for a caller."""
     seconds: float = 0.0
     """The CPU time that the read may use."""
@@ -82,7 +88,7 @@ class _Read(threading.local):
 
 
 _read: Final = _Read()
-_NEVER: Final = threading.Event()
+_NEVER: Final = _Flag()
 """No caller can leave during a read on the event loop."""
 
 
@@ -109,7 +115,7 @@ def check_read(scanned_bytes: int) -> None:
     """
     if _read.left is None:
         return
-    if _read.left.is_set():
+    if _read.left.is_set:
         raise ReadEnded
     _read.scanned_bytes += scanned_bytes
     if _read.scanned_bytes > ANSWER_BYTES_MAX:
@@ -151,6 +157,7 @@ class ReaderThreads:
         self._threads = threads
         self._free = asyncio.Semaphore(THREADS)
         self._turns: WeakValueDictionary[Hashable, asyncio.Semaphore] = WeakValueDictionary()
+        self._last_turns: tuple[Hashable, asyncio.Semaphore, asyncio.Semaphore] | None = None
         self._open = 0
         """The reads that run in a thread or wait for one."""
         self._small = set[int]()
@@ -211,8 +218,7 @@ class ReaderThreads:
             LedgerError: ANSWER_TOO_LARGE, and what the work raises.
         """
         # Each is held while waiting for the next, so no caller can fill a queue.
-        of_caller = self._turns.setdefault(("caller", sender.caller), asyncio.Semaphore(1))
-        of_party = self._turns.setdefault(("party", sender.party), asyncio.Semaphore(THREADS // 2))
+        of_caller, of_party = self._turns_of(sender)
         self._open += 1
         try:
             async with of_caller, of_party, self._free:
@@ -220,8 +226,17 @@ class ReaderThreads:
         finally:
             self._open -= 1
 
+    def _turns_of(self, sender: CallSender) -> tuple[asyncio.Semaphore, asyncio.Semaphore]:
+        """Returns the turns of a caller and of its party. The last are kept for its next read."""
+        if self._last_turns is None or self._last_turns[0] != sender[:2]:
+            turn = self._turns.setdefault
+            of_caller = turn(("caller", sender.caller), asyncio.Semaphore(1))
+            of_party = turn(("party", sender.party), asyncio.Semaphore(THREADS // 2))
+            self._last_turns = sender[:2], of_caller, of_party
+        return self._last_turns[1:]
+
     async def _in_thread(self, work: Callable[[], Result]) -> Result:
-        left = threading.Event()
+        left = _Flag()
 
         def read() -> Result:
             _read.left, _read.scanned_bytes = left, 0
@@ -233,14 +248,20 @@ class ReaderThreads:
             finally:
                 _read.left = None
 
-        reading = asyncio.get_running_loop().run_in_executor(self._threads, read)
+        # `run_in_executor` with `wait` would cost a further turn of the loop.
+        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        reading = self._threads.submit(read)
+        reading.add_done_callback(
+            lambda _: loop.is_closed() or loop.call_soon_threadsafe(ended.set)
+        )
         try:
-            await asyncio.wait([reading])  # `shield` logs what it raises after a cancellation
+            await ended.wait()
         except asyncio.CancelledError:
-            left.set()
-            await asyncio.wait([reading])  # the thread counts for this caller until it ends
-            reading.exception()  # or asyncio would log an exception that was never retrieved
+            left.is_set = True
+            await ended.wait()  # the thread counts for this caller until it ends
             raise
+        if reading.cancelled():  # the threads were shut down
+            raise asyncio.CancelledError
         return reading.result()
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
@@ -17,7 +17,7 @@ from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.building.permitted_claims import PermittedClaims
 from twinledger.proofs.building.sources import Location, UpdateLocation
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
-from twinledger.proofs.claims import Claim
+from twinledger.proofs.claims import BlockProof, Claim
 from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
@@ -57,6 +57,7 @@ class Proving:
     chain: ChainStore
     heads: Heads
     paths: ChangePaths
+    _newest_blocks: dict[int, BlockProof] = field(default_factory=dict, init=False)
 
     def prove(self, request: pb.ProveRequest, caller: Caller) -> pb.ProveResponse:
         """Returns a bundle, a claim alone, or a claim with a head, if the caller may read it.
@@ -107,7 +108,9 @@ class Proving:
     def _permitted(
         self, under_size: int, certificate: Certificate, reader: ChainReader, caller: Caller
     ) -> PermittedClaims:
-        builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
+        builder = Builder(
+            ProvenSnapshot(reader), self.paths, certificate.raw, under_size, self._newest_blocks
+        )
         visibility = ProofVisibility(
             visibility_of(caller, reader), lambda height: _content(reader.block(height))
         )

@@ -379,6 +379,8 @@ def _visible_twin(
     visibility: Visibility[ChainReader], state: SortedState, twin: TwinRecord
 ) -> pb.Twin:
     leaves = [*leaf_records(state.scan, twin.twin_id)]
+    if visibility.whole:
+        return twin_message(twin, leaves)
     readable = [(key, raw) for key, raw in leaves if visibility.reads_leaf(twin.twin_id, key)]
     message = twin_message(twin, readable)
     message.partial = len(readable) < len(leaves)

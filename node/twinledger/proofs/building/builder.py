@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, lru_cache
+from typing import Final
 
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.consortium.recovery.opening import read_recovery, recovery_key
@@ -43,6 +44,9 @@ from twinledger.proofs.claims import (
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
 
+_HEADS_KEPT: Final = 64
+_head_of: Final = lru_cache(maxsize=4)(head_of)  # many claims are made under one certificate
+
 
 @frozen
 class _Opened:
@@ -61,18 +65,21 @@ class Builder:
         paths: Chooses the changes of the witnesses that a bundle includes.
         certificate: The newest certificate, read before the snapshot was taken.
         under_size: The size of the certified head that claims are made under; 0 for the newest.
+        newest_blocks: The proofs of the last blocks of some heads, by size. Most claims need one,
+            so the builders of one chain may share them.
     """
 
     chain: ProvenChain
     paths: ChangePaths
     certificate: bytes
     under_size: int = 0
+    newest_blocks: dict[int, BlockProof] = field(default_factory=dict, compare=False)
     _blocks: dict[int, BlockProof] = field(default_factory=dict, init=False, compare=False)
 
     @property
     def head(self) -> Checkpoint:
         """The newest certified head."""
-        return head_of(self.certificate)
+        return _head_of(self.certificate)
 
     @cached_property
     def size(self) -> int:
@@ -178,9 +185,16 @@ class Builder:
 
     def block(self, height: int) -> BlockProof:
         """Returns a block's header with its inclusion path in the certified head."""
+        is_newest = height == self.size - 1
+        if is_newest and (shared := self.newest_blocks.get(self.size)):
+            return shared
         if height not in self._blocks:
             path = self.chain.inclusion(height, self.size)
             self._blocks[height] = BlockProof(self.chain.header_bytes(height), encode_path(path))
+        if is_newest:
+            if len(self.newest_blocks) >= _HEADS_KEPT:
+                self.newest_blocks.clear()
+            self.newest_blocks[self.size] = self._blocks[height]
         return self._blocks[height]
 
     def certified(self, height: int | None) -> int:

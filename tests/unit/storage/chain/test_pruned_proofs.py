@@ -60,7 +60,11 @@ def prove(chain: Chain, request: pb.ProveRequest) -> bytes:
     """A bundle, as an auditor is given it."""
     record = SimpleNamespace(role=Role.AUDITOR)
     auditor: Any = SimpleNamespace(
-        record=record, recheck=lambda: None, now_us=lambda: 0, is_outdated=False
+        record=record,
+        recheck=lambda: None,
+        block_time_us=lambda _: 0,
+        now_us=lambda: 0,
+        is_outdated=False,
     )
     return proving(chain).prove(request, auditor).bundle
 
