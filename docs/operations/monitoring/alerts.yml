@@ -31,6 +31,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror is more than 1,000 blocks behind its node.
+      - alert: TwinledgerMirrorDiskFilling
+        expr: twinledger_mirror_disk_left_seconds < 14 * 86400 and twinledger_mirror_growth_measured_seconds > 6 * 3600
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror's disk will be full within two weeks. See docs/operations/monitoring.md#growth.
       - alert: TwinledgerRulesOverdue
         expr: twinledger_mirror_triggers_overdue_seconds > 120
         for: 5m
@@ -115,6 +121,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node's disk is nearly full, or will be in three days. See docs/operations/capacity.md#a-full-disk.
+      - alert: TwinledgerNodeOutgrowsDisk
+        expr: twinledger_node_disk_left_seconds < 14 * 86400 and twinledger_node_growth_measured_seconds > 6 * 3600
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The node's disk will be full within two weeks. See docs/operations/monitoring.md#growth.
       - alert: TwinledgerPoolFull
         expr: twinledger_node_pool_transactions / twinledger_node_pool_transactions_max > 0.9
         for: 5m

@@ -19,5 +19,7 @@ class Role(IntEnum):
 
 STAFF: Final = frozenset({Role.ADMIN, Role.DELEGATE, Role.OPERATOR, Role.AUDITOR})
 """The roles that may ask how a node is doing."""
+LEDGER_READERS: Final = frozenset({Role.ADMIN, Role.AUDITOR})
+"""The roles that may read all blocks."""
 VOTERS: Final = frozenset({Role.ADMIN, Role.DELEGATE})
 """The roles that may vote on proposals, and accept rules for their member."""

@@ -23,6 +23,7 @@ from twinledger.client.internal.connection import (
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
+from twinledger.storage.snapshots.manifest_parts import ManifestParts
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
@@ -116,6 +117,7 @@ class BackupReceiver:
         self.height: int | None = None
         self._out, self._chain_id = out, chain_id
         self._has_begun = False
+        self._manifest = ManifestParts(out.path)
 
     def store(self, part: BackupResponse) -> None:
         """Stores one part.
@@ -126,16 +128,15 @@ class BackupReceiver:
         """
         match part.WhichOneof("part"):
             case "genesis":
-                if chain_id_of(part.genesis) != self._chain_id:
-                    raise backup_invalid("the node's genesis file is of another chain")
-                self._out.begin(part.genesis)
-                self._has_begun = True
+                self._begin(part.genesis)
             case _ if not self._has_begun:  # the folder may hold something else, or another chain
                 raise backup_invalid("a part of it came before the genesis file")
             case "certificates":
                 self._out.add_certificates(part.certificates)
+            case "manifest_part":
+                self._manifest.add(part.manifest_part)
             case "manifest":
-                self._out.begin_snapshot(part.manifest)
+                self._out.begin_snapshot(self._manifest.finish(part.manifest))
             case "chunk":
                 self._out.add_chunk(part.chunk)
             case "blocks":
@@ -146,3 +147,9 @@ class BackupReceiver:
                 self.height = part.height
             case _:
                 raise backup_invalid("a part of it is of no known kind")
+
+    def _begin(self, genesis: bytes) -> None:
+        if chain_id_of(genesis) != self._chain_id:
+            raise backup_invalid("the node's genesis file is of another chain")
+        self._out.begin(genesis)
+        self._has_begun = True

@@ -5,7 +5,7 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from twinledger.client import NodeRole, NodeStatus
+from twinledger.client import Growth, NodeRole, NodeStatus
 from twinledger.ledger.untrusted import from_node
 from twinledger.metrics.gauges import LABEL_LENGTH_MAX, gauge, labelled
 
@@ -18,6 +18,18 @@ def node_gauges(node: NodeStatus) -> Iterator[Metric]:
     yield from _of_machine(node)
     yield from _of_duties(node)
     yield from _of_peers(node)
+    yield from growth_gauges("node", node.growth or Growth())
+
+
+def growth_gauges(part: str, growth: Growth) -> Iterator[Metric]:
+    """Yields the metrics of a node's or a mirror's growth, without the writers."""
+    days = growth.days_until_full
+    yield gauge(f"{part}_stored_bytes", "The size of its data.", growth.stored_bytes)
+    yield gauge(f"{part}_daily_growth_bytes", "Its growth in a day.", growth.bytes_per_day)
+    yield gauge(f"{part}_growth_measured_seconds", "The time behind that rate.", growth.measured_s)
+    yield gauge(
+        f"{part}_disk_left_seconds", "The time until its disk is full.", days and days * 86_400
+    )
 
 
 def _seconds(microseconds: int | None) -> float | None:

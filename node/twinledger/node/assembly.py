@@ -30,6 +30,7 @@ from twinledger.node.content.transfers import Transfers
 from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.drain import Drain, lacking_majority
+from twinledger.node.monitoring.growth_watch import GrowthWatch
 from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
 from twinledger.node.monitoring.monitors import DiskWatch, Monitors
 from twinledger.node.monitoring.open_proposals import OpenProposals
@@ -133,6 +134,7 @@ class Components:
             certified_height=lambda: self.notifier.certified_height,
             call_for_another=self.monitors.leader.call,
         )
+        self.growth = GrowthWatch(folder, resources.configuration.storage.min_free_mib << 20)
         self.archive = Archive(resources.configuration.storage.archive)
         self.snapshot_taker = self._build_snapshot_taker()
         self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
@@ -153,6 +155,7 @@ class Components:
         self.replica.applied(Index(height))
         self.proposer.wake()
         self.transfers.executed(execution.writes)
+        self.growth.executed(execution)
         self.rounds.stir()
 
     @property

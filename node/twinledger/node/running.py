@@ -117,6 +117,9 @@ class RunningNode:
                     components.snapshot_taker.run(components.rounds), name="snapshots"
                 ),
                 group.create_task(components.snapshot_fetcher.run(), name="snapshot fetching"),
+                group.create_task(
+                    components.growth.run(components.readiness.is_current), name="growth"
+                ),
                 group.create_task(components.transfers.run(), name="content"),
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),

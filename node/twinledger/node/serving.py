@@ -299,6 +299,7 @@ def _operator_service(
         heads=components.heads,
         archive=components.archive,
         content=components.holdings.alarms,
+        growth=components.growth,
         backups=BackupSender(
             resources.stores,
             folder.snapshots,

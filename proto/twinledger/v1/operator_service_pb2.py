@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$twinledger/v1/operator_service.proto\x12\rtwinledger.v1\"\xe1\x01\n\nPeerStatus\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x11\n\tconnected\x18\x03 \x01(\x08\x12\x14\n\x0cmatch_height\x18\x04 \x01(\x04\x12\x1b\n\x0e\x63lock_ahead_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x12\x1a\n\rround_trip_us\x18\x06 \x01(\x04H\x01\x88\x01\x01\x12\x19\n\x0creaches_node\x18\x07 \x01(\x08H\x02\x88\x01\x01\x42\x11\n\x0f_clock_ahead_usB\x10\n\x0e_round_trip_usB\x0f\n\r_reaches_node\":\n\rBackupRequest\x12\x14\n\x0c\x61\x66ter_height\x18\x01 \x01(\x04\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\x0c\"\xaa\x01\n\x0e\x42\x61\x63kupResponse\x12\x11\n\x07genesis\x18\x01 \x01(\x0cH\x00\x12\x16\n\x0c\x63\x65rtificates\x18\x02 \x01(\x0cH\x00\x12\x12\n\x08manifest\x18\x03 \x01(\x0cH\x00\x12\x0f\n\x05\x63hunk\x18\x04 \x01(\x0cH\x00\x12\x10\n\x06\x62locks\x18\x05 \x01(\x0cH\x00\x12\x1c\n\x12newest_certificate\x18\x07 \x01(\x0cH\x00\x12\x10\n\x06height\x18\x06 \x01(\x04H\x00\x42\x06\n\x04part\"Q\n\x13\x43\x65rtificateValidity\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x16\n\x0evalid_until_us\x18\x02 \x01(\x03\x12\x11\n\tdays_left\x18\x03 \x01(\x05\"\x12\n\x10GetStatusRequest\"\xef\x07\n\x11GetStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0e\n\x06member\x18\x02 \x01(\t\x12\x10\n\x08\x63hain_id\x18\x03 \x01(\x0c\x12%\n\x04role\x18\x04 \x01(\x0e\x32\x17.twinledger.v1.NodeRole\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x11\n\tleader_id\x18\x06 \x01(\t\x12\x0e\n\x06height\x18\x07 \x01(\x04\x12\x18\n\x10\x63ommitted_height\x18\x08 \x01(\x04\x12\x16\n\x0e\x61pplied_height\x18\t \x01(\x04\x12\x0c\n\x04head\x18\n \x01(\x0c\x12\x15\n\rblock_time_us\x18\x0b \x01(\x03\x12\x19\n\x11pool_transactions\x18\x0c \x01(\r\x12\x12\n\npool_bytes\x18\r \x01(\x04\x12\x15\n\rpool_capacity\x18\x0e \x01(\r\x12(\n\x05peers\x18\x0f \x03(\x0b\x32\x19.twinledger.v1.PeerStatus\x12\x17\n\x0f\x64isk_free_bytes\x18\x10 \x01(\x04\x12\x11\n\tuptime_us\x18\x11 \x01(\x03\x12\x0f\n\x07version\x18\x12 \x01(\t\x12\x10\n\x08warnings\x18\x13 \x03(\t\x12\x1d\n\x10\x63\x65rtified_height\x18\x14 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\x0e\x63\x65rtified_at_s\x18\x15 \x01(\x03\x12\x1a\n\rsigned_height\x18\x16 \x01(\x04H\x01\x88\x01\x01\x12\x16\n\x0e\x65vidence_count\x18\x17 \x01(\r\x12\x38\n\x0c\x63\x65rtificates\x18\x18 \x03(\x0b\x32\".twinledger.v1.CertificateValidity\x12\x10\n\x08shut_out\x18\x19 \x03(\t\x12\x16\n\x0e\x63lock_ahead_us\x18\x1a \x01(\x03\x12\x12\n\x05ready\x18\x1b \x01(\x08H\x02\x88\x01\x01\x12\x1c\n\x0f\x62\x61\x63ked_up_at_us\x18\x1c \x01(\x03H\x03\x88\x01\x01\x12#\n\x16proposal_expires_at_us\x18\x1d \x01(\x03H\x04\x88\x01\x01\x12\x19\n\x11protocol_versions\x18\x1e \x03(\r\x12\x15\n\x08protocol\x18\x1f \x01(\rH\x05\x88\x01\x01\x12\x1d\n\x10pending_protocol\x18  \x01(\rH\x06\x88\x01\x01\x12$\n\x17pending_protocol_height\x18! \x01(\x04H\x07\x88\x01\x01\x42\x13\n\x11_certified_heightB\x10\n\x0e_signed_heightB\x08\n\x06_readyB\x12\n\x10_backed_up_at_usB\x19\n\x17_proposal_expires_at_usB\x0b\n\t_protocolB\x13\n\x11_pending_protocolB\x1a\n\x18_pending_protocol_height\"5\n\x19TransferLeadershipRequest\x12\n\n\x02to\x18\x01 \x01(\t\x12\x0c\n\x04\x63\x61ll\x18\x02 \x01(\x08\"N\n\x1aTransferLeadershipResponse\x12\x11\n\tleader_id\x18\x01 \x01(\t\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x0f\n\x07\x63\x61llers\x18\x03 \x03(\t\"\x1c\n\x0c\x44rainRequest\x12\x0c\n\x04undo\x18\x01 \x01(\x08\"\"\n\rDrainResponse\x12\x11\n\twaits_for\x18\x01 \x03(\t\".\n\x0eShutOutRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x0c\n\x04undo\x18\x02 \x01(\x08\"4\n\x0fShutOutResponse\x12\x0f\n\x07members\x18\x01 \x03(\t\x12\x10\n\x08warnings\x18\x02 \x03(\t*\xa0\x01\n\x08NodeRole\x12\x19\n\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x16\n\x12NODE_ROLE_FOLLOWER\x10\x01\x12\x1b\n\x17NODE_ROLE_PRE_CANDIDATE\x10\x02\x12\x17\n\x13NODE_ROLE_CANDIDATE\x10\x03\x12\x14\n\x10NODE_ROLE_LEADER\x10\x04\x12\x15\n\x11NODE_ROLE_LEARNER\x10\x05\x32\xa3\x03\n\x0fOperatorService\x12N\n\tGetStatus\x12\x1f.twinledger.v1.GetStatusRequest\x1a .twinledger.v1.GetStatusResponse\x12i\n\x12TransferLeadership\x12(.twinledger.v1.TransferLeadershipRequest\x1a).twinledger.v1.TransferLeadershipResponse\x12\x42\n\x05\x44rain\x12\x1b.twinledger.v1.DrainRequest\x1a\x1c.twinledger.v1.DrainResponse\x12H\n\x07ShutOut\x12\x1d.twinledger.v1.ShutOutRequest\x1a\x1e.twinledger.v1.ShutOutResponse\x12G\n\x06\x42\x61\x63kup\x12\x1c.twinledger.v1.BackupRequest\x1a\x1d.twinledger.v1.BackupResponse0\x01\x42\x44\x42\x14OperatorServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$twinledger/v1/operator_service.proto\x12\rtwinledger.v1\"\xe1\x01\n\nPeerStatus\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x11\n\tconnected\x18\x03 \x01(\x08\x12\x14\n\x0cmatch_height\x18\x04 \x01(\x04\x12\x1b\n\x0e\x63lock_ahead_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x12\x1a\n\rround_trip_us\x18\x06 \x01(\x04H\x01\x88\x01\x01\x12\x19\n\x0creaches_node\x18\x07 \x01(\x08H\x02\x88\x01\x01\x42\x11\n\x0f_clock_ahead_usB\x10\n\x0e_round_trip_usB\x0f\n\r_reaches_node\":\n\rBackupRequest\x12\x14\n\x0c\x61\x66ter_height\x18\x01 \x01(\x04\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\x0c\"\xc3\x01\n\x0e\x42\x61\x63kupResponse\x12\x11\n\x07genesis\x18\x01 \x01(\x0cH\x00\x12\x16\n\x0c\x63\x65rtificates\x18\x02 \x01(\x0cH\x00\x12\x12\n\x08manifest\x18\x03 \x01(\x0cH\x00\x12\x17\n\rmanifest_part\x18\x08 \x01(\x0cH\x00\x12\x0f\n\x05\x63hunk\x18\x04 \x01(\x0cH\x00\x12\x10\n\x06\x62locks\x18\x05 \x01(\x0cH\x00\x12\x1c\n\x12newest_certificate\x18\x07 \x01(\x0cH\x00\x12\x10\n\x06height\x18\x06 \x01(\x04H\x00\x42\x06\n\x04part\"Q\n\x13\x43\x65rtificateValidity\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x16\n\x0evalid_until_us\x18\x02 \x01(\x03\x12\x11\n\tdays_left\x18\x03 \x01(\x05\"\x12\n\x10GetStatusRequest\"\x96\x08\n\x11GetStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0e\n\x06member\x18\x02 \x01(\t\x12\x10\n\x08\x63hain_id\x18\x03 \x01(\x0c\x12%\n\x04role\x18\x04 \x01(\x0e\x32\x17.twinledger.v1.NodeRole\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x11\n\tleader_id\x18\x06 \x01(\t\x12\x0e\n\x06height\x18\x07 \x01(\x04\x12\x18\n\x10\x63ommitted_height\x18\x08 \x01(\x04\x12\x16\n\x0e\x61pplied_height\x18\t \x01(\x04\x12\x0c\n\x04head\x18\n \x01(\x0c\x12\x15\n\rblock_time_us\x18\x0b \x01(\x03\x12\x19\n\x11pool_transactions\x18\x0c \x01(\r\x12\x12\n\npool_bytes\x18\r \x01(\x04\x12\x15\n\rpool_capacity\x18\x0e \x01(\r\x12(\n\x05peers\x18\x0f \x03(\x0b\x32\x19.twinledger.v1.PeerStatus\x12\x17\n\x0f\x64isk_free_bytes\x18\x10 \x01(\x04\x12\x11\n\tuptime_us\x18\x11 \x01(\x03\x12\x0f\n\x07version\x18\x12 \x01(\t\x12\x10\n\x08warnings\x18\x13 \x03(\t\x12\x1d\n\x10\x63\x65rtified_height\x18\x14 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\x0e\x63\x65rtified_at_s\x18\x15 \x01(\x03\x12\x1a\n\rsigned_height\x18\x16 \x01(\x04H\x01\x88\x01\x01\x12\x16\n\x0e\x65vidence_count\x18\x17 \x01(\r\x12\x38\n\x0c\x63\x65rtificates\x18\x18 \x03(\x0b\x32\".twinledger.v1.CertificateValidity\x12\x10\n\x08shut_out\x18\x19 \x03(\t\x12\x16\n\x0e\x63lock_ahead_us\x18\x1a \x01(\x03\x12\x12\n\x05ready\x18\x1b \x01(\x08H\x02\x88\x01\x01\x12\x1c\n\x0f\x62\x61\x63ked_up_at_us\x18\x1c \x01(\x03H\x03\x88\x01\x01\x12#\n\x16proposal_expires_at_us\x18\x1d \x01(\x03H\x04\x88\x01\x01\x12\x19\n\x11protocol_versions\x18\x1e \x03(\r\x12\x15\n\x08protocol\x18\x1f \x01(\rH\x05\x88\x01\x01\x12\x1d\n\x10pending_protocol\x18  \x01(\rH\x06\x88\x01\x01\x12$\n\x17pending_protocol_height\x18! \x01(\x04H\x07\x88\x01\x01\x12%\n\x06growth\x18\" \x01(\x0b\x32\x15.twinledger.v1.GrowthB\x13\n\x11_certified_heightB\x10\n\x0e_signed_heightB\x08\n\x06_readyB\x12\n\x10_backed_up_at_usB\x19\n\x17_proposal_expires_at_usB\x0b\n\t_protocolB\x13\n\x11_pending_protocolB\x1a\n\x18_pending_protocol_height\"\xd5\x01\n\x06Growth\x12\x19\n\x0cstored_bytes\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x1a\n\rbytes_per_day\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12\x12\n\nmeasured_s\x18\x03 \x01(\x04\x12\x1c\n\x0f\x64\x61ys_until_full\x18\x04 \x01(\x01H\x02\x88\x01\x01\x12+\n\x07writers\x18\x05 \x03(\x0b\x32\x1a.twinledger.v1.WriterShareB\x0f\n\r_stored_bytesB\x10\n\x0e_bytes_per_dayB\x12\n\x10_days_until_full\".\n\x0bWriterShare\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\r\n\x05share\x18\x02 \x01(\x01\"5\n\x19TransferLeadershipRequest\x12\n\n\x02to\x18\x01 \x01(\t\x12\x0c\n\x04\x63\x61ll\x18\x02 \x01(\x08\"N\n\x1aTransferLeadershipResponse\x12\x11\n\tleader_id\x18\x01 \x01(\t\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x0f\n\x07\x63\x61llers\x18\x03 \x03(\t\"\x1c\n\x0c\x44rainRequest\x12\x0c\n\x04undo\x18\x01 \x01(\x08\"\"\n\rDrainResponse\x12\x11\n\twaits_for\x18\x01 \x03(\t\".\n\x0eShutOutRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x0c\n\x04undo\x18\x02 \x01(\x08\"4\n\x0fShutOutResponse\x12\x0f\n\x07members\x18\x01 \x03(\t\x12\x10\n\x08warnings\x18\x02 \x03(\t*\xa0\x01\n\x08NodeRole\x12\x19\n\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x16\n\x12NODE_ROLE_FOLLOWER\x10\x01\x12\x1b\n\x17NODE_ROLE_PRE_CANDIDATE\x10\x02\x12\x17\n\x13NODE_ROLE_CANDIDATE\x10\x03\x12\x14\n\x10NODE_ROLE_LEADER\x10\x04\x12\x15\n\x11NODE_ROLE_LEARNER\x10\x05\x32\xa3\x03\n\x0fOperatorService\x12N\n\tGetStatus\x12\x1f.twinledger.v1.GetStatusRequest\x1a .twinledger.v1.GetStatusResponse\x12i\n\x12TransferLeadership\x12(.twinledger.v1.TransferLeadershipRequest\x1a).twinledger.v1.TransferLeadershipResponse\x12\x42\n\x05\x44rain\x12\x1b.twinledger.v1.DrainRequest\x1a\x1c.twinledger.v1.DrainResponse\x12H\n\x07ShutOut\x12\x1d.twinledger.v1.ShutOutRequest\x1a\x1e.twinledger.v1.ShutOutResponse\x12G\n\x06\x42\x61\x63kup\x12\x1c.twinledger.v1.BackupRequest\x1a\x1d.twinledger.v1.BackupResponse0\x01\x42\x44\x42\x14OperatorServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,32 +32,36 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.operator_serv
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\024OperatorServiceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_NODEROLE']._serialized_start=1933
-  _globals['_NODEROLE']._serialized_end=2093
+  _globals['_NODEROLE']._serialized_start=2261
+  _globals['_NODEROLE']._serialized_end=2421
   _globals['_PEERSTATUS']._serialized_start=56
   _globals['_PEERSTATUS']._serialized_end=281
   _globals['_BACKUPREQUEST']._serialized_start=283
   _globals['_BACKUPREQUEST']._serialized_end=341
   _globals['_BACKUPRESPONSE']._serialized_start=344
-  _globals['_BACKUPRESPONSE']._serialized_end=514
-  _globals['_CERTIFICATEVALIDITY']._serialized_start=516
-  _globals['_CERTIFICATEVALIDITY']._serialized_end=597
-  _globals['_GETSTATUSREQUEST']._serialized_start=599
-  _globals['_GETSTATUSREQUEST']._serialized_end=617
-  _globals['_GETSTATUSRESPONSE']._serialized_start=620
-  _globals['_GETSTATUSRESPONSE']._serialized_end=1627
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1629
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=1682
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=1684
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=1762
-  _globals['_DRAINREQUEST']._serialized_start=1764
-  _globals['_DRAINREQUEST']._serialized_end=1792
-  _globals['_DRAINRESPONSE']._serialized_start=1794
-  _globals['_DRAINRESPONSE']._serialized_end=1828
-  _globals['_SHUTOUTREQUEST']._serialized_start=1830
-  _globals['_SHUTOUTREQUEST']._serialized_end=1876
-  _globals['_SHUTOUTRESPONSE']._serialized_start=1878
-  _globals['_SHUTOUTRESPONSE']._serialized_end=1930
-  _globals['_OPERATORSERVICE']._serialized_start=2096
-  _globals['_OPERATORSERVICE']._serialized_end=2515
+  _globals['_BACKUPRESPONSE']._serialized_end=539
+  _globals['_CERTIFICATEVALIDITY']._serialized_start=541
+  _globals['_CERTIFICATEVALIDITY']._serialized_end=622
+  _globals['_GETSTATUSREQUEST']._serialized_start=624
+  _globals['_GETSTATUSREQUEST']._serialized_end=642
+  _globals['_GETSTATUSRESPONSE']._serialized_start=645
+  _globals['_GETSTATUSRESPONSE']._serialized_end=1691
+  _globals['_GROWTH']._serialized_start=1694
+  _globals['_GROWTH']._serialized_end=1907
+  _globals['_WRITERSHARE']._serialized_start=1909
+  _globals['_WRITERSHARE']._serialized_end=1955
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1957
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=2010
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=2012
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=2090
+  _globals['_DRAINREQUEST']._serialized_start=2092
+  _globals['_DRAINREQUEST']._serialized_end=2120
+  _globals['_DRAINRESPONSE']._serialized_start=2122
+  _globals['_DRAINRESPONSE']._serialized_end=2156
+  _globals['_SHUTOUTREQUEST']._serialized_start=2158
+  _globals['_SHUTOUTREQUEST']._serialized_end=2204
+  _globals['_SHUTOUTRESPONSE']._serialized_start=2206
+  _globals['_SHUTOUTRESPONSE']._serialized_end=2258
+  _globals['_OPERATORSERVICE']._serialized_start=2424
+  _globals['_OPERATORSERVICE']._serialized_end=2843
 # @@protoc_insertion_point(module_scope)

@@ -137,6 +137,7 @@ class BackupResponse(google.protobuf.message.Message):
     GENESIS_FIELD_NUMBER: builtins.int
     CERTIFICATES_FIELD_NUMBER: builtins.int
     MANIFEST_FIELD_NUMBER: builtins.int
+    MANIFEST_PART_FIELD_NUMBER: builtins.int
     CHUNK_FIELD_NUMBER: builtins.int
     BLOCKS_FIELD_NUMBER: builtins.int
     NEWEST_CERTIFICATE_FIELD_NUMBER: builtins.int
@@ -147,6 +148,8 @@ class BackupResponse(google.protobuf.message.Message):
     """The certificates of every change of the witnesses: a canonical list of notes."""
     manifest: builtins.bytes
     """A snapshot's manifest, when the log does not begin at genesis."""
+    manifest_part: builtins.bytes
+    """A leading part of a manifest of over 48 MiB, whose last part is `manifest`."""
     chunk: builtins.bytes
     """The next chunk of the snapshot. Chunks that the caller's newest snapshot also has are
     skipped.
@@ -163,14 +166,15 @@ class BackupResponse(google.protobuf.message.Message):
         genesis: builtins.bytes = ...,
         certificates: builtins.bytes = ...,
         manifest: builtins.bytes = ...,
+        manifest_part: builtins.bytes = ...,
         chunk: builtins.bytes = ...,
         blocks: builtins.bytes = ...,
         newest_certificate: builtins.bytes = ...,
         height: builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "newest_certificate", b"newest_certificate", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "newest_certificate", b"newest_certificate", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["genesis", "certificates", "manifest", "chunk", "blocks", "newest_certificate", "height"] | None: ...
+    def HasField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["genesis", "certificates", "manifest", "manifest_part", "chunk", "blocks", "newest_certificate", "height"] | None: ...
 
 global___BackupResponse = BackupResponse
 
@@ -251,6 +255,7 @@ class GetStatusResponse(google.protobuf.message.Message):
     PROTOCOL_FIELD_NUMBER: builtins.int
     PENDING_PROTOCOL_FIELD_NUMBER: builtins.int
     PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: builtins.int
+    GROWTH_FIELD_NUMBER: builtins.int
     node_id: builtins.str
     """The node's id."""
     member: builtins.str
@@ -331,6 +336,10 @@ class GetStatusResponse(google.protobuf.message.Message):
     def protocol_versions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
         """The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1."""
 
+    @property
+    def growth(self) -> global___Growth:
+        """How fast its data grows. Absent in releases 1.0.0 and 1.1.0."""
+
     def __init__(
         self,
         *,
@@ -367,9 +376,10 @@ class GetStatusResponse(google.protobuf.message.Message):
         protocol: builtins.int | None = ...,
         pending_protocol: builtins.int | None = ...,
         pending_protocol_height: builtins.int | None = ...,
+        growth: global___Growth | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]) -> typing.Literal["backed_up_at_us"] | None: ...
     @typing.overload
@@ -388,6 +398,73 @@ class GetStatusResponse(google.protobuf.message.Message):
     def WhichOneof(self, oneof_group: typing.Literal["_signed_height", b"_signed_height"]) -> typing.Literal["signed_height"] | None: ...
 
 global___GetStatusResponse = GetStatusResponse
+
+@typing.final
+class Growth(google.protobuf.message.Message):
+    """The growth of a node's data, from readings that are five minutes apart."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    STORED_BYTES_FIELD_NUMBER: builtins.int
+    BYTES_PER_DAY_FIELD_NUMBER: builtins.int
+    MEASURED_S_FIELD_NUMBER: builtins.int
+    DAYS_UNTIL_FULL_FIELD_NUMBER: builtins.int
+    WRITERS_FIELD_NUMBER: builtins.int
+    stored_bytes: builtins.int
+    """The size of its log, chain and heads at the newest reading; absent before the first."""
+    bytes_per_day: builtins.int
+    """Their growth since the lowest reading of the last day; absent until that is ten minutes old."""
+    measured_s: builtins.int
+    """The seconds between those two readings."""
+    days_until_full: builtins.float
+    """The days until it refuses writes, at that rate or at the rate at which its disk fills if that
+    is higher. Absent if that is unknown, or nothing grows.
+    """
+    @property
+    def writers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___WriterShare]:
+        """Up to five identities that wrote most, the largest first. Only for admins and auditors."""
+
+    def __init__(
+        self,
+        *,
+        stored_bytes: builtins.int | None = ...,
+        bytes_per_day: builtins.int | None = ...,
+        measured_s: builtins.int = ...,
+        days_until_full: builtins.float | None = ...,
+        writers: collections.abc.Iterable[global___WriterShare] | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "stored_bytes", b"stored_bytes"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "measured_s", b"measured_s", "stored_bytes", b"stored_bytes", "writers", b"writers"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_bytes_per_day", b"_bytes_per_day"]) -> typing.Literal["bytes_per_day"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_days_until_full", b"_days_until_full"]) -> typing.Literal["days_until_full"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_stored_bytes", b"_stored_bytes"]) -> typing.Literal["stored_bytes"] | None: ...
+
+global___Growth = Growth
+
+@typing.final
+class WriterShare(google.protobuf.message.Message):
+    """One identity's part in the growth."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    IDENTITY_FIELD_NUMBER: builtins.int
+    SHARE_FIELD_NUMBER: builtins.int
+    identity: builtins.str
+    """The first author of the transactions."""
+    share: builtins.float
+    """Its estimated part of the recent bytes of transactions and receipts, from 0 to 1."""
+    def __init__(
+        self,
+        *,
+        identity: builtins.str = ...,
+        share: builtins.float = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["identity", b"identity", "share", b"share"]) -> None: ...
+
+global___WriterShare = WriterShare
 
 @typing.final
 class TransferLeadershipRequest(google.protobuf.message.Message):

@@ -387,20 +387,24 @@ class FetchSnapshotResponse(google.protobuf.message.Message):
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     MANIFEST_FIELD_NUMBER: builtins.int
+    MANIFEST_PART_FIELD_NUMBER: builtins.int
     CHUNK_FIELD_NUMBER: builtins.int
     manifest: builtins.bytes
     """The manifest; docs/formats, "Snapshot". Its hash is the snapshot's id."""
+    manifest_part: builtins.bytes
+    """A leading part of a manifest of over 48 MiB, whose last part is `manifest`."""
     chunk: builtins.bytes
     """A chunk, in order from the first one asked for."""
     def __init__(
         self,
         *,
         manifest: builtins.bytes = ...,
+        manifest_part: builtins.bytes = ...,
         chunk: builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["manifest", "chunk"] | None: ...
+    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["manifest", "manifest_part", "chunk"] | None: ...
 
 global___FetchSnapshotResponse = FetchSnapshotResponse
 

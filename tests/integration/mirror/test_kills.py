@@ -79,7 +79,7 @@ class Storm:
         print("seed", seed := random.randrange(1 << 32))
         chance, end = random.Random(seed), time.monotonic() + STORM_S
         kills = (self.kill_mirror, self.kill_node, self.kill_database, self.kill_all)
-        for step in (self.outrun_mirror, self.writes, self.catch_up):
+        for step in (self.writes, self.catch_up, self.outrun_mirror, self.writes, self.catch_up):
             await step()
         assert "catching up by executing blocks" in [
             line["message"] for line in self.mirror.logged()

@@ -16,6 +16,7 @@ from twinledger.maintenance.backup import restore_backup, write_backup
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import BackupReceiver
 from twinledger.node.snapshots.backup import MAX_BACKUPS
+from twinledger.storage.snapshots import manifest_parts
 from twinledger.storage.snapshots.format import CHUNK_BYTES, raft_snapshot
 from twinledger.storage.snapshots.set_certificates import read_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
@@ -56,7 +57,11 @@ def test_a_restored_node_knows_the_certificates_of_its_changes(tmp_path: Path) -
     chain.close()
 
 
-def test_a_node_without_its_oldest_blocks_sends_its_snapshot_once(tmp_path: Path) -> None:
+def test_a_node_without_its_oldest_blocks_sends_its_snapshot_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(manifest_parts, "WHOLE_BYTES_MAX", 100)
+    monkeypatch.setattr(manifest_parts, "PART_BYTES", 50)
     chain = Chain.open(pruned(tmp_path / "data"))
     out = tmp_path / "backup"
     assert taken(chain, out) == 140

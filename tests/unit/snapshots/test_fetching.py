@@ -16,8 +16,9 @@ from twinledger.consensus import Configuration, NodeId, SnapshotToInstall
 from twinledger.ledger.errors import Code
 from twinledger.node.snapshots import fetching as snapshot_fetching
 from twinledger.node.snapshots.fetching import _PAUSE_FULL_S, SnapshotFetcher, _PartReader
+from twinledger.storage.snapshots import manifest_parts
 from twinledger.storage.snapshots.files import SnapshotFolder
-from twinledger.storage.snapshots.format import Pair, raft_snapshot
+from twinledger.storage.snapshots.format import Manifest, Pair, raft_snapshot
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
 
 LEADER = NodeId("leader")
@@ -43,7 +44,8 @@ class Leader:
         self, snapshot_id: bytes, first_chunk: int
     ) -> AsyncGenerator[FetchSnapshotResponse, None]:
         files = self.folder.find(snapshot_id)
-        yield FetchSnapshotResponse(manifest=files.manifest_bytes)
+        for fields in manifest_parts.split(files.manifest_bytes):
+            yield FetchSnapshotResponse(**fields)
         for number in range(first_chunk, len(files.manifest.chunks)):
             if len(self.sent) == self.ends_after:
                 return
@@ -58,7 +60,7 @@ def fetching(leader: Leader, path: Path, offer: SnapshotToInstall) -> SnapshotFe
         transport=SimpleNamespace(peers={LEADER: leader}),
     )
     disk = SimpleNamespace(free_bytes=1 << 40)
-    folder = SimpleNamespace(snapshots=SnapshotFolder(path), disk=disk)
+    folder = SimpleNamespace(snapshots=SnapshotFolder(path), disk=disk, path=path.parent)
     built = SnapshotFetcher(cast("Any", replica), cast("Any", folder), nothing, nothing)
     built.offered(offer)
     return built
@@ -118,6 +120,30 @@ async def test_a_snapshot_is_given_up_when_its_chain_would_not_fit_beside_it(
     assert await following._attempt(offer) == _PAUSE_FULL_S
     assert failed == [offer]
     assert following.folder.snapshots.begun(offer.snapshot.data) is None
+
+
+def test_a_manifest_of_over_a_million_chunks_is_valid() -> None:
+    count = (1 << 20) + 1
+    raw = replace(MANIFEST, kinds=b"s" * count, chunks=(bytes(32),) * count).encode()
+    assert len(Manifest.decode(raw).chunks) == count
+    assert [list(each) for each in manifest_parts.split(raw)] == [["manifest"]]
+
+
+@looped
+async def test_a_large_manifest_comes_in_parts_as_far_as_disk_and_memory_allow(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(manifest_parts, "WHOLE_BYTES_MAX", 100)
+    monkeypatch.setattr(manifest_parts, "PART_BYTES", 50)
+    leader = Leader(SnapshotFolder(tmp_path / "there"))
+    offer = leader.offer(5, PAIRS)
+    for factor, limit in (("CHUNK_BYTES", "disk"), ("_MEMORY_SHARE", "memory")):
+        with monkeypatch.context() as small, refused(Code.SNAPSHOT_INVALID, limit):
+            small.setattr(manifest_parts, factor, 1 << 60)
+            await fetching(leader, tmp_path / "here", offer)._fetch(offer)
+    files = await fetching(leader, tmp_path / "here", offer)._fetch(offer)
+    assert files is not None
+    assert list(files.pairs()) == PAIRS
 
 
 @dataclass

@@ -10,7 +10,6 @@ from twinledger.cli.content.rendering import (
     problem_warnings,
     progress_bar,
     reader_lines,
-    size_text,
     unread_text,
 )
 from twinledger.cli.shell.advice import next_command
@@ -28,6 +27,7 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
+from twinledger.cli.shell.sizes import size_text
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
 from twinledger.files import platform
 from twinledger.ledger.catalogue.steps import Step

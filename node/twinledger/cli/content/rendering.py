@@ -8,7 +8,6 @@ from typing import Final
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Code, OpenedContent, Operation, Phase, Progress
-from twinledger.proofs.wording.phrases import plural
 
 _UNREAD: Final = {
     Code.NOT_A_READER: "(private)",
@@ -26,14 +25,6 @@ _PHASES: Final = {
 def content_name(path: str) -> str:
     """Returns a path as users type it: `price`, `desired/price` or `file/manual.pdf`."""
     return path.removeprefix("reported/")
-
-
-def size_text(size: int) -> str:
-    """Returns a number of bytes such as `39 bytes` or `1.5 GiB`."""
-    for unit, power in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
-        if size >> power:
-            return f"{size / 2**power:.1f} {unit}"
-    return plural(size, "byte")
 
 
 def unread_text(opened: OpenedContent | None) -> str | None:

@@ -36,7 +36,7 @@ _VARIABLES: Final = {
         *("public-url", "sso"),
         *("sign", "keys", "allow-admin-key"),
         *("webhooks", "access-log"),
-        "no-triggers",
+        *("no-triggers", "copy-when-behind"),
     )
 }
 """The variable of each option of `mirror run`. --profile and --devnet have their own."""

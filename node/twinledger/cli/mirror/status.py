@@ -1,7 +1,7 @@
 """`twinledger mirror status`."""
 
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -16,11 +16,14 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
+from twinledger.cli.shell.sizes import growth_fields
+from twinledger.client import Growth, Ledger
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
+from twinledger.mirror.following.measuring import growth_log
 from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
@@ -47,6 +50,7 @@ class Status:
     triggers: TriggerReport | None = None
     webhooks: tuple[WebhookReport, ...] = ()
     public_url: str | None = None
+    growth: Growth = field(default_factory=Growth)
     warnings: list[str] = field(default_factory=list)
 
 
@@ -58,7 +62,7 @@ def status(connection: Connection, files: Files) -> None:
     It also works while the mirror, its database or its node is down.
     """
     with closing(Database.open(files.database)) as database:
-        report = Status(database.name)
+        report = Status(database.name, growth=growth_log(files.folder, database).growth())
         if running := read_running(files.folder):
             report.url, report.pid, report.phase = running.url, running.pid, running.phase
             report.triggers = running.triggers
@@ -72,7 +76,7 @@ def status(connection: Connection, files: Files) -> None:
     if wants_json():
         print_json(report)
     else:
-        _print(report)
+        _print(report, sees_disk=database.path is not None)
 
 
 def _add_outputs(report: Status, outputs: OutputReport, folder: Path) -> None:
@@ -127,8 +131,15 @@ def _add_ledger(report: Status, connection: Connection) -> None:
     target = replace(connection.target, file=None)
     seconds = min(connection.timeout_seconds, _NODE_SECONDS_MAX)
     impatient = replace(connection, target=target, timeout_seconds=seconds)
+
+    async def ask(ledger: Ledger) -> None:
+        report.certified_height = (await ledger.head()).certified_height
+        with suppress(LedgerError):  # a device may not ask
+            of_node = (await ledger.status()).growth or Growth()
+            report.growth = replace(report.growth, writers=of_node.writers)
+
     try:
-        report.certified_height = impatient.run(lambda ledger: ledger.head()).certified_height
+        impatient.run(ask)
     except LedgerError as error:
         report.warnings.append(error.summary)
 
@@ -173,7 +184,7 @@ def _past_fields(report: Status) -> Iterator[tuple[str, str | None]]:
         yield "not provable", f"{lacking} (its node had pruned blocks)"
 
 
-def _print(report: Status) -> None:
+def _print(report: Status, *, sees_disk: bool) -> None:
     bodies = None
     if report.history_height is not None:
         bodies = f"from height {report.history_from} on"
@@ -191,6 +202,7 @@ def _print(report: Status) -> None:
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
             *([("public pages", report.public_url)] if report.public_url else []),
+            *growth_fields(report.growth, sees_disk=sees_disk),
         ]
     )
     print_warnings(dict.fromkeys(report.warnings))

@@ -14,6 +14,7 @@ from twinledger.cli.shell.connection import caller_options, find_caller, find_tr
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.sizes import growth_fields
 from twinledger.client import NodeStatus
 from twinledger.client.internal.connection import endpoints_named, endpoints_of
 from twinledger.ledger.catalogue.steps import fill_in
@@ -129,6 +130,7 @@ def _print_status(reported: NodeStatus) -> None:
             ("pool", f"{reported.pool_transactions} of {reported.pool_capacity} transactions"),
             ("clock", _clock_text(reported.clock_ahead_us)),
             ("disk free", f"{reported.disk_free_bytes >> 20} MiB"),
+            *growth_fields(reported.growth),
             ("uptime", f"{reported.uptime_us / 1e6:.0f} s"),
             ("version", reported.version),
             ("protocol", _protocol_text(reported)),

@@ -208,6 +208,37 @@ class PeerStatus:
 
 
 @frozen
+class Growth:
+    """How fast the data of a node or a mirror grows. What is not known yet is None.
+
+    Attributes:
+        stored_bytes: Its size at the newest reading.
+        bytes_per_day: Its growth since the lowest reading of the last day.
+        measured_s: The seconds between those two readings.
+        days_until_full: The days until its disk is full; also None if nothing grows.
+        writers: The identities that wrote most, each with its estimated share from 0 to 1. Only
+            admins and auditors get them.
+    """
+
+    stored_bytes: int | None = None
+    bytes_per_day: int | None = None
+    measured_s: int = 0
+    days_until_full: float | None = None
+    writers: Mapping[str, float] = field(default_factory=dict)
+
+    @classmethod
+    def from_message(cls, message: operator_service_pb2.Growth) -> "Growth":
+        """Converts the protobuf message."""
+        return cls(
+            optional(message, "stored_bytes"),
+            optional(message, "bytes_per_day"),
+            message.measured_s,
+            optional(message, "days_until_full"),
+            {from_node(it.identity, _WARNING_LENGTH_MAX): it.share for it in message.writers},
+        )
+
+
+@frozen
 class NodeStatus:
     """A node's status; the fields are those of operator_service.proto, times in microseconds.
 
@@ -227,6 +258,7 @@ class NodeStatus:
         protocol: The protocol version of the next block; None if it does not say.
         pending_protocol: A newer version that is agreed on, but has not begun.
         pending_protocol_height: The first block of that version.
+        growth: How fast its data grows; None if it does not say.
     """
 
     node_id: str
@@ -262,6 +294,7 @@ class NodeStatus:
     protocol: int | None = None
     pending_protocol: int | None = None
     pending_protocol_height: int | None = None
+    growth: Growth | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -300,6 +333,7 @@ class NodeStatus:
             protocol=optional(message, "protocol"),
             pending_protocol=optional(message, "pending_protocol"),
             pending_protocol_height=optional(message, "pending_protocol_height"),
+            growth=Growth.from_message(message.growth) if message.HasField("growth") else None,
         )
 
 

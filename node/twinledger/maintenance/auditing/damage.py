@@ -26,6 +26,7 @@ ADVICE: Final = {
     "last_exit.json": "advice: it records how the last run ended; nothing depends on it",
     "former-addresses.json": "advice: without it the node dials peers only as recorded",
     "last-backup": "advice: only the alert for an old backup depends on it",
+    "growth.json": "advice: only the reported growth depends on it",
     "log.marker": "one slot of two: a power cut can tear one, and the other is used",
     "head.mark": "one slot of two: the other is used, and the node resumes signing from it",
     "chain: latest expiry of the executed transactions": (

@@ -5,7 +5,7 @@ import logging
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from twinledger.client import NodeStatus
+from twinledger.client import Growth, NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.position import Position
 
@@ -55,6 +55,7 @@ class Progress:
             it has missed changed records, it must reach the node's newest block again.
         errors: The number of attempts that have failed since it started.
         past: How much of its past it can prove; None until that is known.
+        growth: How fast its database grows; None likewise.
     """
 
     phase: Phase = Phase.STARTING
@@ -66,6 +67,7 @@ class Progress:
     caught_up: bool = False
     errors: int = 0
     past: PastReport | None = None
+    growth: Growth | None = None
 
     @property
     def lag(self) -> int | None:
@@ -184,6 +186,10 @@ class Tracker:
     def note_past(self, report: PastReport) -> None:
         """Records how much of its past the mirror can prove."""
         self._set(replace(self.progress, past=report))
+
+    def note_growth(self, growth: Growth) -> None:
+        """Records how fast the database grows."""
+        self._set(replace(self.progress, growth=growth))
 
     def note_node(self, status: NodeStatus | None) -> None:
         """Records the node's status, or its silence."""

@@ -134,7 +134,7 @@ def _serialized(response: Message | bytes) -> bytes:
 _IPV4_BYTES: Final = 4
 _WITHOUT_TOKEN: Final = frozenset({Audience.NODES, Audience.ANYBODY})
 
-_WITH_CALLER: Final = frozenset({Audience.PER_CALLER, Audience.LEDGER_READERS})
+_WITH_CALLER: Final = frozenset({Audience.PER_CALLER, Audience.STAFF, Audience.LEDGER_READERS})
 """Their handlers take the caller, to decide what it sees or to read blocks in its turn."""
 
 

@@ -16,7 +16,7 @@ from google.protobuf.descriptor import ServiceDescriptor
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import RANGES
-from twinledger.ledger.roles import STAFF, Role
+from twinledger.ledger.roles import LEDGER_READERS, STAFF, Role
 from twinledger.v1 import ledger_service_pb2
 
 FRAME_BYTES: Final = 64 << 10
@@ -72,10 +72,11 @@ def rpc(
 ) -> Callable[[Handler], Handler]:
     """Declares the handler of the proto's method of the same name, written in snake case.
 
-    The handler takes the request. For PER_CALLER and LEDGER_READERS it also takes the `Caller`, and
-    for NODES the calling node's certificate. A coroutine, or the async generator of a stream, runs
-    on the event loop. A plain function runs in a thread of `ReaderThreads` and may read the disk.
-    The handler of a stream that `repeats` is a coroutine, which is called for each request.
+    The handler takes the request. For PER_CALLER, STAFF and LEDGER_READERS it also takes the
+    `Caller`, and for NODES the calling node's certificate. A coroutine, or the async generator of a
+    stream, runs on the event loop. A plain function runs in a thread of `ReaderThreads` and may
+    read the disk. The handler of a stream that `repeats` is a coroutine, which is called for each
+    request.
     """
 
     def declare(handler: Handler) -> Handler:
@@ -109,7 +110,7 @@ def declared_methods(service: type[Service]) -> dict[str, Method]:
 
 _ROLES: Final = {
     Audience.STAFF: STAFF,
-    Audience.LEDGER_READERS: frozenset({Role.ADMIN, Role.AUDITOR}),
+    Audience.LEDGER_READERS: LEDGER_READERS,
     Audience.OWN_OPERATORS: frozenset({Role.ADMIN, Role.OPERATOR}),
 }
 

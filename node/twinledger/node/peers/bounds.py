@@ -119,6 +119,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "FieldsEntry.value": _exactly(0),
     "FetchSnapshotRequest.snapshot_id": _HASH,
     "FetchSnapshotResponse.manifest": _WITHIN_MESSAGE,
+    "FetchSnapshotResponse.manifest_part": _WITHIN_MESSAGE,
     "FetchSnapshotResponse.chunk": _WITHIN_MESSAGE,
     "GetCertificatesResponse.changes": _up_to(CERTIFICATES_MAX, each=_CERTIFICATE),
     "GetCertificatesResponse.newest": _CERTIFICATE,

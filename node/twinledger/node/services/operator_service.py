@@ -10,6 +10,8 @@ from twinledger.consensus import NodeId, Role
 from twinledger.consortium.configuration import agreed_nodes
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
+from twinledger.ledger.roles import LEDGER_READERS
+from twinledger.node.calls.authentication import Caller
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.certifying import warnings as heads_warnings
 from twinledger.node.certifying.heads import Heads
@@ -17,6 +19,7 @@ from twinledger.node.content.alarms import ContentAlarms
 from twinledger.node.listening.connections import ConnectionWatch
 from twinledger.node.monitoring import validity
 from twinledger.node.monitoring.clock_watch import block_time_warnings, clock_warnings
+from twinledger.node.monitoring.growth_watch import GrowthWatch
 from twinledger.node.monitoring.monitors import Monitors
 from twinledger.node.monitoring.readiness import Readiness
 from twinledger.node.ordering.commit_notifier import CommitNotifier
@@ -53,17 +56,18 @@ class OperatorService:
     heads: Heads
     archive: Archive
     content: ContentAlarms
+    growth: GrowthWatch
     backups: BackupSender
     setup_warnings: Callable[[], list[str]]
     started_s: float
     protocol_versions: Collection[int]
 
     @rpc(Audience.STAFF, FIELDS)
-    async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
+    async def get_status(self, _: pb.GetStatusRequest, caller: Caller) -> pb.GetStatusResponse:
         """Returns the node's state."""
-        return self.status()
+        return self.status(with_writers=caller.record.role in LEDGER_READERS)
 
-    def status(self) -> pb.GetStatusResponse:
+    def status(self, *, with_writers: bool = False) -> pb.GetStatusResponse:
         """Returns the node's state, for a caller or for the metrics."""
         core = self.replica.core
         header = self.resources.stores.chain.header(self.notifier.height)
@@ -91,6 +95,7 @@ class OperatorService:
             shut_out=self.monitors.shutting_out.members,
             clock_ahead_us=self.replica.clock.machine_ahead_us(),
             ready=not self.readiness.obstacles(),
+            growth=self.growth.message(with_writers=with_writers),
             backed_up_at_us=self.backups.sent_at_us,
             proposal_expires_at_us=self.monitors.proposals.next_expiry_us(
                 self.replica.clock.now_us()

@@ -51,6 +51,7 @@ from twinledger.node.peers import consensus_wire
 from twinledger.node.peers.transport import PROTOCOL_VERSION
 from twinledger.node.resources import Resources
 from twinledger.node.services.peer_proofs import PeerProofs
+from twinledger.storage.snapshots import manifest_parts
 from twinledger.v1 import peer_service_pb2 as pb
 
 FORWARDED: Final = FORWARD_BYTES + FRAME_BYTES
@@ -247,7 +248,8 @@ class PeerService:
                 self.resources.folder.snapshots.find, request.snapshot_id
             )
             manifest = await asyncio.to_thread(lambda: files.manifest_bytes)
-            yield pb.FetchSnapshotResponse(manifest=manifest)
+            for fields in manifest_parts.split(manifest):
+                yield pb.FetchSnapshotResponse(**fields)
             for number in range(request.first_chunk, len(files.manifest.chunks)):
                 # The peer may have been removed or shut out since.
                 recognize(self.resources, request.hello, certificate)

@@ -22,8 +22,9 @@ from twinledger.node.clock import machine_us
 from twinledger.storage.folder.data_folder import Stores
 from twinledger.storage.heads.records import size_of
 from twinledger.storage.log.records import encode_entry, entry_key
+from twinledger.storage.snapshots import manifest_parts
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import CHUNK_BYTES, encode_chunks
+from twinledger.storage.snapshots.format import CHUNK_BYTES, encode_chunks, manifest_id
 from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
@@ -85,7 +86,9 @@ class BackupSender:
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
             needed = 1
             if log.oldest > 1:
-                snapshot = snapshot_to_back_up(self.snapshots, log.oldest, newest)
+                snapshot = await asyncio.to_thread(
+                    snapshot_to_back_up, self.snapshots, log.oldest, newest
+                )
                 if snapshot is None:
                     raise LedgerError(Code.SNAPSHOT_GONE, "the node has no snapshot to begin with")
                 async for part in self._snapshot(snapshot, request.snapshot_id):
@@ -120,12 +123,14 @@ class BackupSender:
 
         `known` is the id of the caller's newest snapshot. Successive snapshots share most chunks.
         """
-        if newest.manifest.id == known:
+        manifest = await asyncio.to_thread(newest.manifest.encode)
+        if await asyncio.to_thread(manifest_id, manifest) == known:
             return
-        yield BackupResponse(manifest=newest.manifest_bytes)
+        for fields in manifest_parts.split(manifest):
+            yield BackupResponse(**fields)
         shared = set[bytes]()
         with suppress(LedgerError):  # this node does not have the caller's snapshot
-            shared.update(self.snapshots.find(known).manifest.chunks)
+            shared.update((await asyncio.to_thread(self.snapshots.find, known)).manifest.chunks)
         for number, wanted in enumerate(newest.manifest.chunks):
             if wanted not in shared:
                 yield BackupResponse(chunk=await asyncio.to_thread(newest.served_chunk, number))

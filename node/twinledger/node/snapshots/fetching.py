@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
 from itertools import groupby
+from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import NodeId, SnapshotToInstall
@@ -22,6 +23,7 @@ from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.snapshots.files import SnapshotFiles
 from twinledger.storage.snapshots.format import Manifest, matches, snapshot_invalid
+from twinledger.storage.snapshots.manifest_parts import ManifestParts
 from twinledger.storage.snapshots.set_certificates import write_certificates
 from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.v1.peer_service_pb2 import FetchSnapshotResponse
@@ -146,7 +148,7 @@ class SnapshotFetcher:
         for run in _runs(await asyncio.to_thread(lambda: files.missing)):
             parts = peer.fetch_snapshot(offer.snapshot.data, run.start)
             try:
-                await reader.next(parts)  # the manifest again
+                await reader.manifest(parts, self.folder.path)  # every stream begins with it
                 for number in run:
                     part = await reader.next(parts)
                     fetched_bytes += len(part.chunk)
@@ -172,13 +174,13 @@ class SnapshotFetcher:
         """Downloads the manifest, and reuses the chunks that local snapshots already have."""
         parts = peer.fetch_snapshot(offer.snapshot.data, 0)
         try:
-            manifest = (await reader.next(parts)).manifest
+            manifest = await reader.manifest(parts, self.folder.path)
         finally:
             await parts.aclose()
         return await asyncio.to_thread(self._open, offer, manifest)
 
     def _open(self, offer: SnapshotToInstall, manifest: bytes) -> SnapshotFiles:
-        """Creates the snapshot's folder. Runs in a thread, as a manifest may have 32 MiB."""
+        """Creates the snapshot's folder. Runs in a thread, as a manifest may be large."""
         if not matches(offer.snapshot, Manifest.decode(manifest)):
             raise snapshot_invalid("its manifest does not match the offer")
         return self.folder.snapshots.incoming(manifest)
@@ -207,6 +209,13 @@ class _PartReader:
     leader: Callable[[], NodeId | None]
     """Returns the current leader."""
     left_s: float = _STALL_LIMIT_S
+
+    async def manifest(self, parts: AsyncIterator[FetchSnapshotResponse], folder: Path) -> bytes:
+        """Returns the manifest; raises as `next` does, or SNAPSHOT_INVALID if it is too large."""
+        received = ManifestParts(folder)
+        while (part := await self.next(parts)).manifest_part:
+            received.add(part.manifest_part)
+        return received.finish(part.manifest)
 
     async def next(self, parts: AsyncIterator[FetchSnapshotResponse]) -> FetchSnapshotResponse:
         """Returns the next part.

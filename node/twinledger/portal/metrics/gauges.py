@@ -5,8 +5,9 @@ from collections.abc import Callable, Iterator
 from prometheus_client.core import CounterMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from twinledger.client import Growth
 from twinledger.metrics.gauges import gauge, labelled
-from twinledger.metrics.node_gauges import node_gauges
+from twinledger.metrics.node_gauges import growth_gauges, node_gauges
 from twinledger.mirror.following.progress import (
     OutputReport,
     PastReport,
@@ -31,6 +32,7 @@ class ProgressCollector(Collector):
         """Yields the metrics of this moment."""
         progress = self._progress()
         yield from _of_mirror(progress)
+        yield from growth_gauges("mirror", progress.growth or Growth())
         if progress.past is not None:
             yield from _of_past(progress.past)
         if (report := self._triggers()) is not None:
@@ -39,6 +41,20 @@ class ProgressCollector(Collector):
         yield gauge("node_up", "Whether the node answers its mirror.", progress.node is not None)
         if progress.node is not None:
             yield from node_gauges(progress.node)
+
+
+class WithWriters(Collector):
+    """Adds the identities that write most, for a scraper who may read all blocks."""
+
+    def __init__(self, others: Collector, progress: Progress) -> None:
+        self._others, self._node = others, progress.node
+
+    def collect(self) -> Iterator[Metric]:
+        """Yields the other metrics, and that one."""
+        yield from self._others.collect()
+        if self._node is not None and self._node.growth is not None:
+            text = "An identity's part of the recently written bytes."
+            yield labelled("node_writer_ratio", text, "identity", self._node.growth.writers)
 
 
 def _of_past(report: PastReport) -> Iterator[Metric]:

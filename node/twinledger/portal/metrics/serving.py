@@ -17,11 +17,11 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import STAFF
+from twinledger.ledger.roles import LEDGER_READERS, STAFF
 from twinledger.mirror.following.progress import OutputReport, TriggerReport
 from twinledger.mirror.proofs.comparing import DIFFERENCES
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.portal.metrics.gauges import ProgressCollector
+from twinledger.portal.metrics.gauges import ProgressCollector, WithWriters
 from twinledger.portal.web.principals import identity_of
 
 _PARTS: Final = {
@@ -52,9 +52,10 @@ def mount(
 
     @app.get("/metrics", include_in_schema=False)
     async def metrics(request: Request) -> Response:
-        await scrapers.require(identity_of(request))
+        reads_all = await scrapers.require(identity_of(request))
+        source = WithWriters(registry, mirror.follower.progress) if reads_all else registry
         encode, media_type = choose_encoder(request.headers.get("accept", ""))
-        return Response(encode(registry), media_type=media_type)
+        return Response(encode(source), media_type=media_type)
 
 
 class _Scrapers:
@@ -64,22 +65,27 @@ class _Scrapers:
         self._mirror = mirror
         self._admitted: set[str] = set()
 
-    async def require(self, identity: str) -> None:
-        """Raises ACCESS_DENIED for a device; without a database the last decision holds."""
+    async def require(self, identity: str) -> bool:
+        """Returns whether the identity is known to read all blocks.
+
+        Raises:
+            LedgerError: ACCESS_DENIED for a device; without a database the last decision holds.
+        """
         if identity == self._mirror.follower.identity:
-            return
+            return True
         try:
             role = await self._mirror.ask(identity, lambda view: view.reader.role)
         except LedgerError as error:
             if not CATALOGUE[error.code].waiting_helps:
                 self._admitted.discard(identity)
             if identity in self._admitted:
-                return
+                return False
             raise
         if role not in STAFF:
             self._admitted.discard(identity)
             raise LedgerError(Code.ACCESS_DENIED, "metrics are for admins, operators and auditors")
         self._admitted.add(identity)  # at most the ledger's staff
+        return role in LEDGER_READERS
 
 
 class _Requests:

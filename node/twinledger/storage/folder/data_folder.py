@@ -5,6 +5,7 @@
     peers.json        the progress that the other nodes have reported
     shut-out          members that the operator shut out; absent until the first
     former-addresses.json  where peers answered before their records changed; mostly absent
+    growth.json       readings of its size; only advice
     last-backup       when the node last sent a whole backup; absent until the first
     lock              held while a node runs
     genesis.json      the genesis file, byte for byte

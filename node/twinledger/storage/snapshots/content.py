@@ -55,7 +55,7 @@ def _ranges(window: range) -> Iterator[tuple[bytes, bytes]]:
 
 def renewed_bytes(manifest: Manifest) -> int:
     """Estimates the bytes that the next snapshot writes besides the new data."""
-    renewed = sum(bytes([kind]) not in _APPEND_ONLY for kind in manifest.kinds)
+    renewed = len(manifest.kinds) - sum(map(manifest.kinds.count, _APPEND_ONLY))
     return renewed * CHUNK_BYTES + len(manifest.kinds) * _REUSE_BYTES
 
 

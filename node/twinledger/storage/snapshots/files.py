@@ -350,7 +350,7 @@ class SnapshotFolder:
 
 def is_chunk(path: Path) -> bool:
     """Returns whether a file of a node's folder is a chunk of a snapshot, which never changes."""
-    return "snapshots" in path.parts and path.name.isdecimal() and len(path.name) == _DIGITS
+    return "snapshots" in path.parts and path.name.isdecimal() and len(path.name) >= _DIGITS
 
 
 def _share(source: SnapshotFiles, target: SnapshotFiles) -> None:

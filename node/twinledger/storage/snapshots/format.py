@@ -3,6 +3,7 @@
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration, Index, Snapshot, Term
@@ -13,7 +14,6 @@ from twinledger.ledger.errors import Code, LedgerError
 FORMAT: Final = 1
 CHUNK_BYTES: Final = 1 << 20
 """The most that a chunk holds. A larger record gets a chunk of its own."""
-MAX_CHUNKS: Final = 1 << 20
 TRAILING: Final = 1024
 """Blocks before a snapshot that consensus still sends as entries, to a node slightly behind."""
 
@@ -23,7 +23,7 @@ _HASH_BYTES: Final = 32
 _LENGTHS: Final = struct.Struct(">II")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Manifest:
     """The block that a snapshot belongs to, and the list of its chunks.
 
@@ -63,7 +63,7 @@ class Manifest:
             }
         )
 
-    @property
+    @cached_property  # every round asks for it, and it hashes the whole manifest
     def id(self) -> bytes:
         """The snapshot's id. It is the same on all nodes that took it after the same block."""
         return manifest_id(self.encode())
@@ -116,7 +116,7 @@ def _is_valid(height: int, term: int, kinds: bytes, chunks: bytes) -> bool:
     return (
         height > 0
         and term > 0
-        and 0 < len(kinds) <= MAX_CHUNKS
+        and len(kinds) > 0
         and len(chunks) == len(kinds) * _HASH_BYTES
         and in_order
     )

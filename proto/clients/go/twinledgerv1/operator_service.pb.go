@@ -254,6 +254,7 @@ type BackupResponse struct {
 	//	*BackupResponse_Genesis
 	//	*BackupResponse_Certificates
 	//	*BackupResponse_Manifest
+	//	*BackupResponse_ManifestPart
 	//	*BackupResponse_Chunk
 	//	*BackupResponse_Blocks
 	//	*BackupResponse_NewestCertificate
@@ -327,6 +328,15 @@ func (x *BackupResponse) GetManifest() []byte {
 	return nil
 }
 
+func (x *BackupResponse) GetManifestPart() []byte {
+	if x != nil {
+		if x, ok := x.Part.(*BackupResponse_ManifestPart); ok {
+			return x.ManifestPart
+		}
+	}
+	return nil
+}
+
 func (x *BackupResponse) GetChunk() []byte {
 	if x != nil {
 		if x, ok := x.Part.(*BackupResponse_Chunk); ok {
@@ -382,6 +392,11 @@ type BackupResponse_Manifest struct {
 	Manifest []byte `protobuf:"bytes,3,opt,name=manifest,proto3,oneof"`
 }
 
+type BackupResponse_ManifestPart struct {
+	// A leading part of a manifest of over 48 MiB, whose last part is `manifest`.
+	ManifestPart []byte `protobuf:"bytes,8,opt,name=manifest_part,json=manifestPart,proto3,oneof"`
+}
+
 type BackupResponse_Chunk struct {
 	// The next chunk of the snapshot. Chunks that the caller's newest snapshot also has are
 	// skipped.
@@ -408,6 +423,8 @@ func (*BackupResponse_Genesis) isBackupResponse_Part() {}
 func (*BackupResponse_Certificates) isBackupResponse_Part() {}
 
 func (*BackupResponse_Manifest) isBackupResponse_Part() {}
+
+func (*BackupResponse_ManifestPart) isBackupResponse_Part() {}
 
 func (*BackupResponse_Chunk) isBackupResponse_Part() {}
 
@@ -589,8 +606,10 @@ type GetStatusResponse struct {
 	PendingProtocol *uint32 `protobuf:"varint,32,opt,name=pending_protocol,json=pendingProtocol,proto3,oneof" json:"pending_protocol,omitempty"`
 	// The first block of that version.
 	PendingProtocolHeight *uint64 `protobuf:"varint,33,opt,name=pending_protocol_height,json=pendingProtocolHeight,proto3,oneof" json:"pending_protocol_height,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// How fast its data grows. Absent in releases 1.0.0 and 1.1.0.
+	Growth        *Growth `protobuf:"bytes,34,opt,name=growth,proto3" json:"growth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -854,6 +873,151 @@ func (x *GetStatusResponse) GetPendingProtocolHeight() uint64 {
 	return 0
 }
 
+func (x *GetStatusResponse) GetGrowth() *Growth {
+	if x != nil {
+		return x.Growth
+	}
+	return nil
+}
+
+// The growth of a node's data, from readings that are five minutes apart.
+type Growth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The size of its log, chain and heads at the newest reading; absent before the first.
+	StoredBytes *uint64 `protobuf:"varint,1,opt,name=stored_bytes,json=storedBytes,proto3,oneof" json:"stored_bytes,omitempty"`
+	// Their growth since the lowest reading of the last day; absent until that is ten minutes old.
+	BytesPerDay *uint64 `protobuf:"varint,2,opt,name=bytes_per_day,json=bytesPerDay,proto3,oneof" json:"bytes_per_day,omitempty"`
+	// The seconds between those two readings.
+	MeasuredS uint64 `protobuf:"varint,3,opt,name=measured_s,json=measuredS,proto3" json:"measured_s,omitempty"`
+	// The days until it refuses writes, at that rate or at the rate at which its disk fills if that
+	// is higher. Absent if that is unknown, or nothing grows.
+	DaysUntilFull *float64 `protobuf:"fixed64,4,opt,name=days_until_full,json=daysUntilFull,proto3,oneof" json:"days_until_full,omitempty"`
+	// Up to five identities that wrote most, the largest first. Only for admins and auditors.
+	Writers       []*WriterShare `protobuf:"bytes,5,rep,name=writers,proto3" json:"writers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Growth) Reset() {
+	*x = Growth{}
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Growth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Growth) ProtoMessage() {}
+
+func (x *Growth) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Growth.ProtoReflect.Descriptor instead.
+func (*Growth) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Growth) GetStoredBytes() uint64 {
+	if x != nil && x.StoredBytes != nil {
+		return *x.StoredBytes
+	}
+	return 0
+}
+
+func (x *Growth) GetBytesPerDay() uint64 {
+	if x != nil && x.BytesPerDay != nil {
+		return *x.BytesPerDay
+	}
+	return 0
+}
+
+func (x *Growth) GetMeasuredS() uint64 {
+	if x != nil {
+		return x.MeasuredS
+	}
+	return 0
+}
+
+func (x *Growth) GetDaysUntilFull() float64 {
+	if x != nil && x.DaysUntilFull != nil {
+		return *x.DaysUntilFull
+	}
+	return 0
+}
+
+func (x *Growth) GetWriters() []*WriterShare {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
+}
+
+// One identity's part in the growth.
+type WriterShare struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first author of the transactions.
+	Identity string `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	// Its estimated part of the recent bytes of transactions and receipts, from 0 to 1.
+	Share         float64 `protobuf:"fixed64,2,opt,name=share,proto3" json:"share,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriterShare) Reset() {
+	*x = WriterShare{}
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriterShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriterShare) ProtoMessage() {}
+
+func (x *WriterShare) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriterShare.ProtoReflect.Descriptor instead.
+func (*WriterShare) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *WriterShare) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *WriterShare) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
 // Asks for a transfer of leadership.
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -868,7 +1032,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1044,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1057,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{6}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -925,7 +1089,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1101,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1114,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{7}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -985,7 +1149,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1161,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1174,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{8}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainRequest) GetUndo() bool {
@@ -1031,7 +1195,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1207,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1220,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{9}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainResponse) GetWaitsFor() []string {
@@ -1079,7 +1243,7 @@ type ShutOutRequest struct {
 
 func (x *ShutOutRequest) Reset() {
 	*x = ShutOutRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1255,7 @@ func (x *ShutOutRequest) String() string {
 func (*ShutOutRequest) ProtoMessage() {}
 
 func (x *ShutOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1268,7 @@ func (x *ShutOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutOutRequest.ProtoReflect.Descriptor instead.
 func (*ShutOutRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{10}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShutOutRequest) GetMember() string {
@@ -1134,7 +1298,7 @@ type ShutOutResponse struct {
 
 func (x *ShutOutResponse) Reset() {
 	*x = ShutOutResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1310,7 @@ func (x *ShutOutResponse) String() string {
 func (*ShutOutResponse) ProtoMessage() {}
 
 func (x *ShutOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1323,7 @@ func (x *ShutOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutOutResponse.ProtoReflect.Descriptor instead.
 func (*ShutOutResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{11}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShutOutResponse) GetMembers() []string {
@@ -1196,11 +1360,12 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\rBackupRequest\x12!\n" +
 	"\fafter_height\x18\x01 \x01(\x04R\vafterHeight\x12\x1f\n" +
 	"\vsnapshot_id\x18\x02 \x01(\fR\n" +
-	"snapshotId\"\xf5\x01\n" +
+	"snapshotId\"\x9c\x02\n" +
 	"\x0eBackupResponse\x12\x1a\n" +
 	"\agenesis\x18\x01 \x01(\fH\x00R\agenesis\x12$\n" +
 	"\fcertificates\x18\x02 \x01(\fH\x00R\fcertificates\x12\x1c\n" +
-	"\bmanifest\x18\x03 \x01(\fH\x00R\bmanifest\x12\x16\n" +
+	"\bmanifest\x18\x03 \x01(\fH\x00R\bmanifest\x12%\n" +
+	"\rmanifest_part\x18\b \x01(\fH\x00R\fmanifestPart\x12\x16\n" +
 	"\x05chunk\x18\x04 \x01(\fH\x00R\x05chunk\x12\x18\n" +
 	"\x06blocks\x18\x05 \x01(\fH\x00R\x06blocks\x12/\n" +
 	"\x12newest_certificate\x18\a \x01(\fH\x00R\x11newestCertificate\x12\x18\n" +
@@ -1210,7 +1375,7 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12$\n" +
 	"\x0evalid_until_us\x18\x02 \x01(\x03R\fvalidUntilUs\x12\x1b\n" +
 	"\tdays_left\x18\x03 \x01(\x05R\bdaysLeft\"\x12\n" +
-	"\x10GetStatusRequest\"\x86\v\n" +
+	"\x10GetStatusRequest\"\xb5\v\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x19\n" +
@@ -1246,7 +1411,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x11protocol_versions\x18\x1e \x03(\rR\x10protocolVersions\x12\x1f\n" +
 	"\bprotocol\x18\x1f \x01(\rH\x05R\bprotocol\x88\x01\x01\x12.\n" +
 	"\x10pending_protocol\x18  \x01(\rH\x06R\x0fpendingProtocol\x88\x01\x01\x12;\n" +
-	"\x17pending_protocol_height\x18! \x01(\x04H\aR\x15pendingProtocolHeight\x88\x01\x01B\x13\n" +
+	"\x17pending_protocol_height\x18! \x01(\x04H\aR\x15pendingProtocolHeight\x88\x01\x01\x12-\n" +
+	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growthB\x13\n" +
 	"\x11_certified_heightB\x10\n" +
 	"\x0e_signed_heightB\b\n" +
 	"\x06_readyB\x12\n" +
@@ -1254,7 +1420,20 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x17_proposal_expires_at_usB\v\n" +
 	"\t_protocolB\x13\n" +
 	"\x11_pending_protocolB\x1a\n" +
-	"\x18_pending_protocol_height\"?\n" +
+	"\x18_pending_protocol_height\"\x92\x02\n" +
+	"\x06Growth\x12&\n" +
+	"\fstored_bytes\x18\x01 \x01(\x04H\x00R\vstoredBytes\x88\x01\x01\x12'\n" +
+	"\rbytes_per_day\x18\x02 \x01(\x04H\x01R\vbytesPerDay\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"measured_s\x18\x03 \x01(\x04R\tmeasuredS\x12+\n" +
+	"\x0fdays_until_full\x18\x04 \x01(\x01H\x02R\rdaysUntilFull\x88\x01\x01\x124\n" +
+	"\awriters\x18\x05 \x03(\v2\x1a.twinledger.v1.WriterShareR\awritersB\x0f\n" +
+	"\r_stored_bytesB\x10\n" +
+	"\x0e_bytes_per_dayB\x12\n" +
+	"\x10_days_until_full\"?\n" +
+	"\vWriterShare\x12\x1a\n" +
+	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x14\n" +
+	"\x05share\x18\x02 \x01(\x01R\x05share\"?\n" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\bR\x04call\"g\n" +
@@ -1299,7 +1478,7 @@ func file_twinledger_v1_operator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_operator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(NodeRole)(0),                      // 0: twinledger.v1.NodeRole
 	(*PeerStatus)(nil),                 // 1: twinledger.v1.PeerStatus
@@ -1308,32 +1487,36 @@ var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(*CertificateValidity)(nil),        // 4: twinledger.v1.CertificateValidity
 	(*GetStatusRequest)(nil),           // 5: twinledger.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),          // 6: twinledger.v1.GetStatusResponse
-	(*TransferLeadershipRequest)(nil),  // 7: twinledger.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 8: twinledger.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 9: twinledger.v1.DrainRequest
-	(*DrainResponse)(nil),              // 10: twinledger.v1.DrainResponse
-	(*ShutOutRequest)(nil),             // 11: twinledger.v1.ShutOutRequest
-	(*ShutOutResponse)(nil),            // 12: twinledger.v1.ShutOutResponse
+	(*Growth)(nil),                     // 7: twinledger.v1.Growth
+	(*WriterShare)(nil),                // 8: twinledger.v1.WriterShare
+	(*TransferLeadershipRequest)(nil),  // 9: twinledger.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 10: twinledger.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 11: twinledger.v1.DrainRequest
+	(*DrainResponse)(nil),              // 12: twinledger.v1.DrainResponse
+	(*ShutOutRequest)(nil),             // 13: twinledger.v1.ShutOutRequest
+	(*ShutOutResponse)(nil),            // 14: twinledger.v1.ShutOutResponse
 }
 var file_twinledger_v1_operator_service_proto_depIdxs = []int32{
 	0,  // 0: twinledger.v1.GetStatusResponse.role:type_name -> twinledger.v1.NodeRole
 	1,  // 1: twinledger.v1.GetStatusResponse.peers:type_name -> twinledger.v1.PeerStatus
 	4,  // 2: twinledger.v1.GetStatusResponse.certificates:type_name -> twinledger.v1.CertificateValidity
-	5,  // 3: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
-	7,  // 4: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
-	9,  // 5: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
-	11, // 6: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
-	2,  // 7: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
-	6,  // 8: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
-	8,  // 9: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
-	10, // 10: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
-	12, // 11: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
-	3,  // 12: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	7,  // 3: twinledger.v1.GetStatusResponse.growth:type_name -> twinledger.v1.Growth
+	8,  // 4: twinledger.v1.Growth.writers:type_name -> twinledger.v1.WriterShare
+	5,  // 5: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
+	9,  // 6: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
+	11, // 7: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
+	13, // 8: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
+	2,  // 9: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
+	6,  // 10: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
+	10, // 11: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
+	12, // 12: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
+	14, // 13: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
+	3,  // 14: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_operator_service_proto_init() }
@@ -1346,19 +1529,21 @@ func file_twinledger_v1_operator_service_proto_init() {
 		(*BackupResponse_Genesis)(nil),
 		(*BackupResponse_Certificates)(nil),
 		(*BackupResponse_Manifest)(nil),
+		(*BackupResponse_ManifestPart)(nil),
 		(*BackupResponse_Chunk)(nil),
 		(*BackupResponse_Blocks)(nil),
 		(*BackupResponse_NewestCertificate)(nil),
 		(*BackupResponse_Height)(nil),
 	}
 	file_twinledger_v1_operator_service_proto_msgTypes[5].OneofWrappers = []any{}
+	file_twinledger_v1_operator_service_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_operator_service_proto_rawDesc), len(file_twinledger_v1_operator_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

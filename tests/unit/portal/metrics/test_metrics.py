@@ -14,7 +14,7 @@ import pytest
 from fastapi import FastAPI
 from prometheus_client.parser import text_string_to_metric_families
 
-from twinledger.client.records.chain import NodeRole, NodeStatus, PeerStatus
+from twinledger.client.records.chain import Growth, NodeRole, NodeStatus, PeerStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.progress import (
@@ -35,6 +35,7 @@ DASHBOARD = OPERATIONS / "monitoring" / "dashboard.json"
 NAME = re.compile(r"twinledger_(?:mirror|node)_\w+")
 OWN = "utility/mirror"
 
+GROWTH = Growth(900, 70, 600, 2.0, {"utility/gateway": 0.75})
 NODE = NodeStatus(
     *("utility-1", "utility", bytes(32), NodeRole.LEADER, 3, "utility-1", 52, 51, 50, bytes(32)),
     *(1_700_000_000_000_000, 7, 700, 20_000),
@@ -51,12 +52,13 @@ NODE = NodeStatus(
     certified_at_s=1_700_000_000,
     certificate_days_left={"utility-1": 2},
     ready=True,
+    growth=GROWTH,
     backed_up_at_us=0,
     proposal_expires_at_us=1_700_000_000_000_000,
 )
 FULL = LedgerError(Code.DISK_FULL)
 EVERYTHING = Progress(
-    Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2, past=PastReport(30, 12, True)
+    Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2, past=PastReport(30, 12, True), growth=GROWTH
 )
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503", 4),), None, 5, "full")
@@ -141,6 +143,8 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_mirror_webhooks_file_problem": 0,
         "twinledger_mirror_access_lost_lines_total": 5,
         "twinledger_node_up": 1,
+        "twinledger_mirror_daily_growth_bytes": 70,
+        "twinledger_node_disk_left_seconds": 172_800,
         "twinledger_node_role leader": 1,
         "twinledger_node_executed_height": 50,
         "twinledger_node_uptime_seconds": 90,
@@ -150,6 +154,11 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_node_tls_certificate_left_seconds utility-1": 172_800,
     }
     assert expected.items() <= served.values().items()
+
+
+def test_only_those_who_read_all_blocks_learn_the_writers(served: Served) -> None:
+    served.roles = {"a/auditor": Role.AUDITOR, "a/operator": Role.OPERATOR}
+    assert ["utility/gateway" in served.get(caller=it)[1] for it in served.roles] == [True, False]
 
 
 def test_a_proof_that_contradicts_the_tables_is_counted(served: Served) -> None:
@@ -235,6 +244,8 @@ HEALTHY = {
     'twinledger_mirror_requests_total{part="api",status="200"}': "0+600x40",
     "twinledger_mirror_proof_differences_total": "0x40",
     "twinledger_node_has_leader": "1x40",
+    "twinledger_node_growth_measured_seconds": "86400x40",
+    "twinledger_mirror_growth_measured_seconds": "86400x40",
     "twinledger_node_certified_timestamp_seconds": "0+60x40",
     "twinledger_node_convicted_witnesses": "0x40",
     "twinledger_node_warnings": "0x30 1x3 0x7",
@@ -267,6 +278,8 @@ TROUBLES = {
     "NodeWarns": {"twinledger_node_warnings": "1x40"},
     "PeerDisconnected": {'twinledger_node_peer_connected{peer="a"}': "0x40"},
     "DiskFilling": {"twinledger_node_disk_free_bytes": "90000000000-100000000x40"},
+    "MirrorDiskFilling": {"twinledger_mirror_disk_left_seconds": "90000x40"},
+    "NodeOutgrowsDisk": {"twinledger_node_disk_left_seconds": "90000x40"},
     "PoolFull": {"twinledger_node_pool_transactions": "95x40"},
     "ClockWrong": {"twinledger_node_clock_ahead_seconds": "-5+0x40"},
     "CertificateExpires": {'twinledger_node_tls_certificate_left_seconds{node="a"}': "86400x40"},

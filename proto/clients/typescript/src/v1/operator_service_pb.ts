@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/operator_service.proto.
  */
 export const file_twinledger_v1_operator_service: GenFile = /*@__PURE__*/
-  fileDesc("CiR0d2lubGVkZ2VyL3YxL29wZXJhdG9yX3NlcnZpY2UucHJvdG8SDXR3aW5sZWRnZXIudjEi4QEKClBlZXJTdGF0dXMSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEhEKCWNvbm5lY3RlZBgDIAEoCBIUCgxtYXRjaF9oZWlnaHQYBCABKAQSGwoOY2xvY2tfYWhlYWRfdXMYBSABKANIAIgBARIaCg1yb3VuZF90cmlwX3VzGAYgASgESAGIAQESGQoMcmVhY2hlc19ub2RlGAcgASgISAKIAQFCEQoPX2Nsb2NrX2FoZWFkX3VzQhAKDl9yb3VuZF90cmlwX3VzQg8KDV9yZWFjaGVzX25vZGUiOgoNQmFja3VwUmVxdWVzdBIUCgxhZnRlcl9oZWlnaHQYASABKAQSEwoLc25hcHNob3RfaWQYAiABKAwiqgEKDkJhY2t1cFJlc3BvbnNlEhEKB2dlbmVzaXMYASABKAxIABIWCgxjZXJ0aWZpY2F0ZXMYAiABKAxIABISCghtYW5pZmVzdBgDIAEoDEgAEg8KBWNodW5rGAQgASgMSAASEAoGYmxvY2tzGAUgASgMSAASHAoSbmV3ZXN0X2NlcnRpZmljYXRlGAcgASgMSAASEAoGaGVpZ2h0GAYgASgESABCBgoEcGFydCJRChNDZXJ0aWZpY2F0ZVZhbGlkaXR5Eg8KB25vZGVfaWQYASABKAkSFgoOdmFsaWRfdW50aWxfdXMYAiABKAMSEQoJZGF5c19sZWZ0GAMgASgFIhIKEEdldFN0YXR1c1JlcXVlc3Qi7wcKEUdldFN0YXR1c1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDgoGbWVtYmVyGAIgASgJEhAKCGNoYWluX2lkGAMgASgMEiUKBHJvbGUYBCABKA4yFy50d2lubGVkZ2VyLnYxLk5vZGVSb2xlEgwKBHRlcm0YBSABKAQSEQoJbGVhZGVyX2lkGAYgASgJEg4KBmhlaWdodBgHIAEoBBIYChBjb21taXR0ZWRfaGVpZ2h0GAggASgEEhYKDmFwcGxpZWRfaGVpZ2h0GAkgASgEEgwKBGhlYWQYCiABKAwSFQoNYmxvY2tfdGltZV91cxgLIAEoAxIZChFwb29sX3RyYW5zYWN0aW9ucxgMIAEoDRISCgpwb29sX2J5dGVzGA0gASgEEhUKDXBvb2xfY2FwYWNpdHkYDiABKA0SKAoFcGVlcnMYDyADKAsyGS50d2lubGVkZ2VyLnYxLlBlZXJTdGF0dXMSFwoPZGlza19mcmVlX2J5dGVzGBAgASgEEhEKCXVwdGltZV91cxgRIAEoAxIPCgd2ZXJzaW9uGBIgASgJEhAKCHdhcm5pbmdzGBMgAygJEh0KEGNlcnRpZmllZF9oZWlnaHQYFCABKARIAIgBARIWCg5jZXJ0aWZpZWRfYXRfcxgVIAEoAxIaCg1zaWduZWRfaGVpZ2h0GBYgASgESAGIAQESFgoOZXZpZGVuY2VfY291bnQYFyABKA0SOAoMY2VydGlmaWNhdGVzGBggAygLMiIudHdpbmxlZGdlci52MS5DZXJ0aWZpY2F0ZVZhbGlkaXR5EhAKCHNodXRfb3V0GBkgAygJEhYKDmNsb2NrX2FoZWFkX3VzGBogASgDEhIKBXJlYWR5GBsgASgISAKIAQESHAoPYmFja2VkX3VwX2F0X3VzGBwgASgDSAOIAQESIwoWcHJvcG9zYWxfZXhwaXJlc19hdF91cxgdIAEoA0gEiAEBEhkKEXByb3RvY29sX3ZlcnNpb25zGB4gAygNEhUKCHByb3RvY29sGB8gASgNSAWIAQESHQoQcGVuZGluZ19wcm90b2NvbBggIAEoDUgGiAEBEiQKF3BlbmRpbmdfcHJvdG9jb2xfaGVpZ2h0GCEgASgESAeIAQFCEwoRX2NlcnRpZmllZF9oZWlnaHRCEAoOX3NpZ25lZF9oZWlnaHRCCAoGX3JlYWR5QhIKEF9iYWNrZWRfdXBfYXRfdXNCGQoXX3Byb3Bvc2FsX2V4cGlyZXNfYXRfdXNCCwoJX3Byb3RvY29sQhMKEV9wZW5kaW5nX3Byb3RvY29sQhoKGF9wZW5kaW5nX3Byb3RvY29sX2hlaWdodCI1ChlUcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0EgoKAnRvGAEgASgJEgwKBGNhbGwYAiABKAgiTgoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgJEgwKBHRlcm0YAiABKAQSDwoHY2FsbGVycxgDIAMoCSIcCgxEcmFpblJlcXVlc3QSDAoEdW5kbxgBIAEoCCIiCg1EcmFpblJlc3BvbnNlEhEKCXdhaXRzX2ZvchgBIAMoCSIuCg5TaHV0T3V0UmVxdWVzdBIOCgZtZW1iZXIYASABKAkSDAoEdW5kbxgCIAEoCCI0Cg9TaHV0T3V0UmVzcG9uc2USDwoHbWVtYmVycxgBIAMoCRIQCgh3YXJuaW5ncxgCIAMoCSqgAQoITm9kZVJvbGUSGQoVTk9ERV9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9ST0xFX0ZPTExPV0VSEAESGwoXTk9ERV9ST0xFX1BSRV9DQU5ESURBVEUQAhIXChNOT0RFX1JPTEVfQ0FORElEQVRFEAMSFAoQTk9ERV9ST0xFX0xFQURFUhAEEhUKEU5PREVfUk9MRV9MRUFSTkVSEAUyowMKD09wZXJhdG9yU2VydmljZRJOCglHZXRTdGF0dXMSHy50d2lubGVkZ2VyLnYxLkdldFN0YXR1c1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldFN0YXR1c1Jlc3BvbnNlEmkKElRyYW5zZmVyTGVhZGVyc2hpcBIoLnR3aW5sZWRnZXIudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBopLnR3aW5sZWRnZXIudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USQgoFRHJhaW4SGy50d2lubGVkZ2VyLnYxLkRyYWluUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuRHJhaW5SZXNwb25zZRJICgdTaHV0T3V0Eh0udHdpbmxlZGdlci52MS5TaHV0T3V0UmVxdWVzdBoeLnR3aW5sZWRnZXIudjEuU2h1dE91dFJlc3BvbnNlEkcKBkJhY2t1cBIcLnR3aW5sZWRnZXIudjEuQmFja3VwUmVxdWVzdBodLnR3aW5sZWRnZXIudjEuQmFja3VwUmVzcG9uc2UwAUJEQhRPcGVyYXRvclNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw");
+  fileDesc("CiR0d2lubGVkZ2VyL3YxL29wZXJhdG9yX3NlcnZpY2UucHJvdG8SDXR3aW5sZWRnZXIudjEi4QEKClBlZXJTdGF0dXMSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEhEKCWNvbm5lY3RlZBgDIAEoCBIUCgxtYXRjaF9oZWlnaHQYBCABKAQSGwoOY2xvY2tfYWhlYWRfdXMYBSABKANIAIgBARIaCg1yb3VuZF90cmlwX3VzGAYgASgESAGIAQESGQoMcmVhY2hlc19ub2RlGAcgASgISAKIAQFCEQoPX2Nsb2NrX2FoZWFkX3VzQhAKDl9yb3VuZF90cmlwX3VzQg8KDV9yZWFjaGVzX25vZGUiOgoNQmFja3VwUmVxdWVzdBIUCgxhZnRlcl9oZWlnaHQYASABKAQSEwoLc25hcHNob3RfaWQYAiABKAwiwwEKDkJhY2t1cFJlc3BvbnNlEhEKB2dlbmVzaXMYASABKAxIABIWCgxjZXJ0aWZpY2F0ZXMYAiABKAxIABISCghtYW5pZmVzdBgDIAEoDEgAEhcKDW1hbmlmZXN0X3BhcnQYCCABKAxIABIPCgVjaHVuaxgEIAEoDEgAEhAKBmJsb2NrcxgFIAEoDEgAEhwKEm5ld2VzdF9jZXJ0aWZpY2F0ZRgHIAEoDEgAEhAKBmhlaWdodBgGIAEoBEgAQgYKBHBhcnQiUQoTQ2VydGlmaWNhdGVWYWxpZGl0eRIPCgdub2RlX2lkGAEgASgJEhYKDnZhbGlkX3VudGlsX3VzGAIgASgDEhEKCWRheXNfbGVmdBgDIAEoBSISChBHZXRTdGF0dXNSZXF1ZXN0IpYIChFHZXRTdGF0dXNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg4KBm1lbWJlchgCIAEoCRIQCghjaGFpbl9pZBgDIAEoDBIlCgRyb2xlGAQgASgOMhcudHdpbmxlZGdlci52MS5Ob2RlUm9sZRIMCgR0ZXJtGAUgASgEEhEKCWxlYWRlcl9pZBgGIAEoCRIOCgZoZWlnaHQYByABKAQSGAoQY29tbWl0dGVkX2hlaWdodBgIIAEoBBIWCg5hcHBsaWVkX2hlaWdodBgJIAEoBBIMCgRoZWFkGAogASgMEhUKDWJsb2NrX3RpbWVfdXMYCyABKAMSGQoRcG9vbF90cmFuc2FjdGlvbnMYDCABKA0SEgoKcG9vbF9ieXRlcxgNIAEoBBIVCg1wb29sX2NhcGFjaXR5GA4gASgNEigKBXBlZXJzGA8gAygLMhkudHdpbmxlZGdlci52MS5QZWVyU3RhdHVzEhcKD2Rpc2tfZnJlZV9ieXRlcxgQIAEoBBIRCgl1cHRpbWVfdXMYESABKAMSDwoHdmVyc2lvbhgSIAEoCRIQCgh3YXJuaW5ncxgTIAMoCRIdChBjZXJ0aWZpZWRfaGVpZ2h0GBQgASgESACIAQESFgoOY2VydGlmaWVkX2F0X3MYFSABKAMSGgoNc2lnbmVkX2hlaWdodBgWIAEoBEgBiAEBEhYKDmV2aWRlbmNlX2NvdW50GBcgASgNEjgKDGNlcnRpZmljYXRlcxgYIAMoCzIiLnR3aW5sZWRnZXIudjEuQ2VydGlmaWNhdGVWYWxpZGl0eRIQCghzaHV0X291dBgZIAMoCRIWCg5jbG9ja19haGVhZF91cxgaIAEoAxISCgVyZWFkeRgbIAEoCEgCiAEBEhwKD2JhY2tlZF91cF9hdF91cxgcIAEoA0gDiAEBEiMKFnByb3Bvc2FsX2V4cGlyZXNfYXRfdXMYHSABKANIBIgBARIZChFwcm90b2NvbF92ZXJzaW9ucxgeIAMoDRIVCghwcm90b2NvbBgfIAEoDUgFiAEBEh0KEHBlbmRpbmdfcHJvdG9jb2wYICABKA1IBogBARIkChdwZW5kaW5nX3Byb3RvY29sX2hlaWdodBghIAEoBEgHiAEBEiUKBmdyb3d0aBgiIAEoCzIVLnR3aW5sZWRnZXIudjEuR3Jvd3RoQhMKEV9jZXJ0aWZpZWRfaGVpZ2h0QhAKDl9zaWduZWRfaGVpZ2h0QggKBl9yZWFkeUISChBfYmFja2VkX3VwX2F0X3VzQhkKF19wcm9wb3NhbF9leHBpcmVzX2F0X3VzQgsKCV9wcm90b2NvbEITChFfcGVuZGluZ19wcm90b2NvbEIaChhfcGVuZGluZ19wcm90b2NvbF9oZWlnaHQi1QEKBkdyb3d0aBIZCgxzdG9yZWRfYnl0ZXMYASABKARIAIgBARIaCg1ieXRlc19wZXJfZGF5GAIgASgESAGIAQESEgoKbWVhc3VyZWRfcxgDIAEoBBIcCg9kYXlzX3VudGlsX2Z1bGwYBCABKAFIAogBARIrCgd3cml0ZXJzGAUgAygLMhoudHdpbmxlZGdlci52MS5Xcml0ZXJTaGFyZUIPCg1fc3RvcmVkX2J5dGVzQhAKDl9ieXRlc19wZXJfZGF5QhIKEF9kYXlzX3VudGlsX2Z1bGwiLgoLV3JpdGVyU2hhcmUSEAoIaWRlbnRpdHkYASABKAkSDQoFc2hhcmUYAiABKAEiNQoZVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBIKCgJ0bxgBIAEoCRIMCgRjYWxsGAIgASgIIk4KGlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRIMCgR0ZXJtGAIgASgEEg8KB2NhbGxlcnMYAyADKAkiHAoMRHJhaW5SZXF1ZXN0EgwKBHVuZG8YASABKAgiIgoNRHJhaW5SZXNwb25zZRIRCgl3YWl0c19mb3IYASADKAkiLgoOU2h1dE91dFJlcXVlc3QSDgoGbWVtYmVyGAEgASgJEgwKBHVuZG8YAiABKAgiNAoPU2h1dE91dFJlc3BvbnNlEg8KB21lbWJlcnMYASADKAkSEAoId2FybmluZ3MYAiADKAkqoAEKCE5vZGVSb2xlEhkKFU5PREVfUk9MRV9VTlNQRUNJRklFRBAAEhYKEk5PREVfUk9MRV9GT0xMT1dFUhABEhsKF05PREVfUk9MRV9QUkVfQ0FORElEQVRFEAISFwoTTk9ERV9ST0xFX0NBTkRJREFURRADEhQKEE5PREVfUk9MRV9MRUFERVIQBBIVChFOT0RFX1JPTEVfTEVBUk5FUhAFMqMDCg9PcGVyYXRvclNlcnZpY2USTgoJR2V0U3RhdHVzEh8udHdpbmxlZGdlci52MS5HZXRTdGF0dXNSZXF1ZXN0GiAudHdpbmxlZGdlci52MS5HZXRTdGF0dXNSZXNwb25zZRJpChJUcmFuc2ZlckxlYWRlcnNoaXASKC50d2lubGVkZ2VyLnYxLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaKS50d2lubGVkZ2VyLnYxLlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlEkIKBURyYWluEhsudHdpbmxlZGdlci52MS5EcmFpblJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLkRyYWluUmVzcG9uc2USSAoHU2h1dE91dBIdLnR3aW5sZWRnZXIudjEuU2h1dE91dFJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLlNodXRPdXRSZXNwb25zZRJHCgZCYWNrdXASHC50d2lubGVkZ2VyLnYxLkJhY2t1cFJlcXVlc3QaHS50d2lubGVkZ2VyLnYxLkJhY2t1cFJlc3BvbnNlMAFCREIUT3BlcmF0b3JTZXJ2aWNlUHJvdG9QAVoqdHdpbmxlZGdlci5leGFtcGxlL3R3aW5sZWRnZXIvdHdpbmxlZGdlcnYxYgZwcm90bzM");
 
 /**
  * How this node sees another.
@@ -141,6 +141,14 @@ export type BackupResponse = Message<"twinledger.v1.BackupResponse"> & {
      */
     value: Uint8Array;
     case: "manifest";
+  } | {
+    /**
+     * A leading part of a manifest of over 48 MiB, whose last part is `manifest`.
+     *
+     * @generated from field: bytes manifest_part = 8;
+     */
+    value: Uint8Array;
+    case: "manifestPart";
   } | {
     /**
      * The next chunk of the snapshot. Chunks that the caller's newest snapshot also has are
@@ -472,6 +480,13 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
    * @generated from field: optional uint64 pending_protocol_height = 33;
    */
   pendingProtocolHeight?: bigint | undefined;
+
+  /**
+   * How fast its data grows. Absent in releases 1.0.0 and 1.1.0.
+   *
+   * @generated from field: twinledger.v1.Growth growth = 34;
+   */
+  growth?: Growth | undefined;
 };
 
 /**
@@ -480,6 +495,84 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
  */
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_operator_service, 5);
+
+/**
+ * The growth of a node's data, from readings that are five minutes apart.
+ *
+ * @generated from message twinledger.v1.Growth
+ */
+export type Growth = Message<"twinledger.v1.Growth"> & {
+  /**
+   * The size of its log, chain and heads at the newest reading; absent before the first.
+   *
+   * @generated from field: optional uint64 stored_bytes = 1;
+   */
+  storedBytes?: bigint | undefined;
+
+  /**
+   * Their growth since the lowest reading of the last day; absent until that is ten minutes old.
+   *
+   * @generated from field: optional uint64 bytes_per_day = 2;
+   */
+  bytesPerDay?: bigint | undefined;
+
+  /**
+   * The seconds between those two readings.
+   *
+   * @generated from field: uint64 measured_s = 3;
+   */
+  measuredS: bigint;
+
+  /**
+   * The days until it refuses writes, at that rate or at the rate at which its disk fills if that
+   * is higher. Absent if that is unknown, or nothing grows.
+   *
+   * @generated from field: optional double days_until_full = 4;
+   */
+  daysUntilFull?: number | undefined;
+
+  /**
+   * Up to five identities that wrote most, the largest first. Only for admins and auditors.
+   *
+   * @generated from field: repeated twinledger.v1.WriterShare writers = 5;
+   */
+  writers: WriterShare[];
+};
+
+/**
+ * Describes the message twinledger.v1.Growth.
+ * Use `create(GrowthSchema)` to create a new message.
+ */
+export const GrowthSchema: GenMessage<Growth> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_operator_service, 6);
+
+/**
+ * One identity's part in the growth.
+ *
+ * @generated from message twinledger.v1.WriterShare
+ */
+export type WriterShare = Message<"twinledger.v1.WriterShare"> & {
+  /**
+   * The first author of the transactions.
+   *
+   * @generated from field: string identity = 1;
+   */
+  identity: string;
+
+  /**
+   * Its estimated part of the recent bytes of transactions and receipts, from 0 to 1.
+   *
+   * @generated from field: double share = 2;
+   */
+  share: number;
+};
+
+/**
+ * Describes the message twinledger.v1.WriterShare.
+ * Use `create(WriterShareSchema)` to create a new message.
+ */
+export const WriterShareSchema: GenMessage<WriterShare> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_operator_service, 7);
 
 /**
  * Asks for a transfer of leadership.
@@ -508,7 +601,7 @@ export type TransferLeadershipRequest = Message<"twinledger.v1.TransferLeadershi
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 6);
+  messageDesc(file_twinledger_v1_operator_service, 8);
 
 /**
  * The leader, and the nodes that call for another.
@@ -543,7 +636,7 @@ export type TransferLeadershipResponse = Message<"twinledger.v1.TransferLeadersh
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 7);
+  messageDesc(file_twinledger_v1_operator_service, 9);
 
 /**
  * Asks a node to stop accepting writes.
@@ -564,7 +657,7 @@ export type DrainRequest = Message<"twinledger.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 8);
+  messageDesc(file_twinledger_v1_operator_service, 10);
 
 /**
  * The progress of draining a node.
@@ -585,7 +678,7 @@ export type DrainResponse = Message<"twinledger.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 9);
+  messageDesc(file_twinledger_v1_operator_service, 11);
 
 /**
  * Asks a node to shut a member out.
@@ -613,7 +706,7 @@ export type ShutOutRequest = Message<"twinledger.v1.ShutOutRequest"> & {
  * Use `create(ShutOutRequestSchema)` to create a new message.
  */
 export const ShutOutRequestSchema: GenMessage<ShutOutRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 10);
+  messageDesc(file_twinledger_v1_operator_service, 12);
 
 /**
  * The members that a node shuts out.
@@ -641,7 +734,7 @@ export type ShutOutResponse = Message<"twinledger.v1.ShutOutResponse"> & {
  * Use `create(ShutOutResponseSchema)` to create a new message.
  */
 export const ShutOutResponseSchema: GenMessage<ShutOutResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 11);
+  messageDesc(file_twinledger_v1_operator_service, 13);
 
 /**
  * A node's role in consensus.

@@ -1,0 +1,41 @@
+"""Sizes and their growth as text."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from twinledger.client import Growth
+from twinledger.proofs.wording.phrases import plural
+
+_HOUR_S: Final = 3600
+_DAYS_MAX: Final = 3650
+
+
+def size_text(size: int) -> str:
+    """Returns a number of bytes such as `39 bytes` or `1.5 GiB`."""
+    for unit, power in (("GiB", 30), ("MiB", 20), ("KiB", 10)):
+        if size >> power:
+            return f"{size / 2**power:.1f} {unit}"
+    return plural(size, "byte")
+
+
+def growth_fields(growth: Growth | None, *, sees_disk: bool = True) -> Iterator[tuple[str, str]]:
+    """Yields the lines of a status about growth."""
+    if growth is None:
+        return
+    if growth.bytes_per_day is None:
+        yield "growth", "not known yet"
+    else:
+        hours, minutes = growth.measured_s // _HOUR_S, growth.measured_s // 60
+        span = plural(hours, "hour") if hours > 1 else plural(minutes, "minute")
+        yield "stored", size_text(growth.stored_bytes or 0)
+        yield "growth", f"{size_text(growth.bytes_per_day)} a day, measured over {span}"
+        unseen = "not known: the mirror cannot see PostgreSQL's disk"
+        yield "disk full", _days_text(growth.days_until_full) if sees_disk else unseen
+    if growth.writers:
+        yield "top writers", ", ".join(f"{name} {it:.0%}" for name, it in growth.writers.items())
+
+
+def _days_text(days: float | None) -> str:
+    if days is None or days > _DAYS_MAX:
+        return "not within ten years at this rate"
+    return f"in {days:,.1f} days at this rate"
