@@ -28,6 +28,7 @@ DAYS = [START + day * DAY_US + 6 * HOUR_US for day in range(90)]
 TIMES = {
     "monthly": sorted([*MONTHS, MONTHS[9] + 100 * HOUR_US]),
     "daily": sorted([*DAYS, DAYS[50] + HOUR_US]),
+    "hourly": [START + hour * HOUR_US for hour in range(520)],
 }
 
 

@@ -36,7 +36,7 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
 from twinledger.twins.access_rules import FleetRule
@@ -176,7 +176,7 @@ class PlainReads:
         # A node of release 1.1.0 or earlier has answered for the whole range.
         if not any(each.first_version for each in answers):
             return [Totals(each.from_us, each.to_us) for each in periods]
-        if to_us - from_us <= PERIODS_MAX * HOUR_US:
+        if to_us - from_us <= min(PERIODS_MAX * HOUR_US, len(keys) * DAY_US):
             hours = {it.from_us: it for it in await self.totals(request(hourly=True), None)}
             starts_us = (range(each.from_us, each.to_us, HOUR_US) for each in periods)
             return [combined([hours[it] for it in each]) for each in starts_us]

@@ -20,6 +20,7 @@ from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 STRIDE_US: Final = 10_000 * DAY_US
 """So long a range has fewer periods than one page."""
+_PAGE_US: Final = PAGE_SIZE * HOUR_US
 _SHORT_US: Final = 3 * DAY_US
 """The hours of so short a range cost less than a further call."""
 _FIRST_BATCH: Final = 3
@@ -56,12 +57,30 @@ async def hours_where(
         to_us = min(from_us + STRIDE_US, end_us)
         keys = covering_keys(twin_id, series, from_us, to_us, hourly=to_us - from_us <= _SHORT_US)
         to_days, to_hours = (_Divider(reads, keys[0], each) for each in (DAY_US, HOUR_US))
-        months = [*filter(has_any, await reads.period_totals(keys))][::step]
+        periods = await reads.period_totals(keys)
+        if to_us - from_us > _SHORT_US and all(_is_dense(it) and has_any(it) for it in periods):
+            for start_us in range(from_us, to_us, _PAGE_US)[::step]:
+                page = await _hours(reads, twin_id, series, range(start_us, to_us)[:_PAGE_US])
+                for hour in [*filter(has_any, page)][::step]:
+                    yield hour
+            continue
+        months = [*filter(has_any, periods)][::step]
         while months:
             days = [*filter(has_any, await to_days.take(months))][::step]
             while days:
                 for hour in [*filter(has_any, await to_hours.take(days))][::step]:
                     yield hour
+
+
+def _is_dense(period: Totals) -> bool:
+    """Returns whether a period has no fewer samples than hours, and no correction to search for."""
+    return period.count * HOUR_US >= period.to_us - period.from_us and not period.revisions
+
+
+async def _hours(reads: Reads, twin_id: str, series: str, times_us: range) -> list[Totals]:
+    request = twin_requests.totals(twin_id, series, times_us.start, times_us.stop)
+    request.hourly = True
+    return await reads.totals(request, None)
 
 
 class _Divider:
@@ -133,8 +152,7 @@ async def every_hour(
         size = PAGE_SIZE if is_dense else 10 * PAGE_SIZE
         page_us, hours_us = hours_us[:size], hours_us[size:]
         if is_dense:
-            keys = covering_keys(twin_id, series, page_us.start, page_us.stop, hourly=True)
-            page = await reads.period_totals(keys)
+            page = await _hours(reads, twin_id, series, page_us)
         else:
             filled = {it.from_us: it async for it in hours_where(reads, twin_id, series, page_us)}
             page = [filled.get(each) or Totals(each, each + HOUR_US) for each in page_us]
