@@ -14,7 +14,7 @@ MYPY_VERSION: Final = "2.4.1"
 _BY_PACKAGE: Final = {
     "ledger": "block canonical domains header keys names receipt roles state transaction values "
     "wire",
-    "ledger.trees": "history_tree merkle signed_group state_tree state_tree_page",
+    "ledger.trees": "history_tree merkle signed_group state_tree state_tree_page subtrees",
     "consortium": "identities",
     "consortium.operations": "context",
     "twins": "access access_rules change fleets history policy reading records state_keys "
@@ -23,7 +23,7 @@ _BY_PACKAGE: Final = {
     "twins.rules": "deciding definitions evaluating expressions moments operands operators "
     "progress records watching",
     "twins.operations": "guard lifecycle parsed registry telemetry",
-    "twins.series": "adding",
+    "twins.series": "adding recordings",
     "execution": "checks faults judge prepare results step transaction trees work",
     "execution.rules": "book effects inputs rule_pass turn",
 }

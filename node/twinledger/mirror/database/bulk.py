@@ -2,6 +2,7 @@
 # ruff: noqa: S608 - only the names of the schema's tables and columns become part of a statement
 
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import Any, Final
 
 from sqlalchemy import Column, Connection, Table
@@ -11,6 +12,7 @@ from twinledger.mirror.database.schema import Values
 
 _STAGED_ROWS_MIN: Final = 50
 """From here on, it pays to copy rows into a temporary table and merge that."""
+_ROWS_IN_A_STATEMENT: Final = 50
 _POSTGRESQL_TYPES: Final = {
     "BigInteger": "int8",
     "Boolean": "bool",
@@ -26,7 +28,7 @@ def insert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
     if not rows:
         return
     if is_sqlite(connection):
-        _execute_many(connection, _insertion(table), rows)
+        _insert_into_sqlite(connection, table, rows)
     else:
         _copy(connection, table, table.name, rows)
 
@@ -37,7 +39,10 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
     assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
     action = f"UPDATE SET {assignments}" if assignments else "NOTHING"
     replacing = f"ON CONFLICT ({_names(table.primary_key)}) DO {action}"
-    if is_sqlite(connection) or len(rows) < _STAGED_ROWS_MIN:
+    if is_sqlite(connection):
+        _insert_into_sqlite(connection, table, rows, replacing)
+        return
+    if len(rows) < _STAGED_ROWS_MIN:
         _execute_many(connection, f"{_insertion(table)} {replacing}", rows)
         return
     staged, driver = f"staged_{table.name}", driver_of(connection)
@@ -70,8 +75,7 @@ def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) ->
     driver, key = driver_of(connection), list(table.primary_key)
     query = f"SELECT {_names(table.columns)} FROM {table.name} WHERE ({_names(key)}) ="
     if is_sqlite(connection):
-        query = f"{query} ({', '.join('?' * len(key))})"
-        return [row for each in keys for row in driver.execute(query, each)]
+        return _rows_from_sqlite(connection, table, keys)
     arrays = ", ".join(f"%s::{_POSTGRESQL_TYPES[type(each.type).__name__]}[]" for each in key)
     wanted = ", ".join(f'k."{each.name}"' for each in key)
     # The limit keeps the planner from joining the keys with the whole table.
@@ -80,11 +84,51 @@ def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) ->
     return list(driver.execute(f"SELECT r.* FROM {lookups}", columns))
 
 
+def _rows_from_sqlite(connection: Connection, table: Table, keys: Sequence[Values]) -> list[Values]:
+    key, rows = list(table.primary_key), list[Values]()
+    columns = ", ".join(f'r."{each.name}"' for each in table.columns)
+    condition = " AND ".join(f'r."{each.name}" = k.column{at}' for at, each in enumerate(key, 1))
+    for first in range(0, len(keys), _ROWS_IN_A_STATEMENT):
+        part = keys[first : first + _ROWS_IN_A_STATEMENT]
+        values = ",".join([f"({','.join('?' * len(key))})"] * len(part))
+        query = f"SELECT {columns} FROM (VALUES {values}) k CROSS JOIN {table.name} r ON {condition}"
+        rows += driver_of(connection).execute(query, list(chain.from_iterable(part)))
+    return rows
+
+
 def first_row(connection: Connection, query: str, parameters: Values) -> Values | None:
     """Returns the first row of a query that is run very often. It has ? for each parameter."""
     statement = query if is_sqlite(connection) else query.replace("?", "%s")
     rows: list[Values] = driver_of(connection).execute(statement, parameters).fetchall()
     return rows[0] if rows else None
+
+
+def _insert_into_sqlite(
+    connection: Connection, table: Table, rows: Sequence[Values], replacing: str = ""
+) -> None:
+    """Inserts many rows with each statement, and avoids the values that are slow to bind.
+
+    The driver looks for an adapter for each None and each `bytes`, but not for a `bytearray`.
+    """
+    driver, size = driver_of(connection), _ROWS_IN_A_STATEMENT
+    start = f"INSERT INTO {table.name} ({_names(table.columns)}) VALUES"
+    whole = len(rows) - len(rows) % size
+    for first in range(0, whole, size):
+        marks, bound = [], list[Iterable[Any]]()
+        for column in zip(*rows[first : first + size], strict=True):
+            if column[0] is None and column.count(None) == size:
+                marks.append("NULL")
+            else:
+                is_binary = type(column[0]) is bytes and None not in column
+                marks.append("?")
+                bound.append(map(bytearray, column) if is_binary else column)
+        row, parameters = f"({','.join(marks)})", zip(*bound, strict=True)
+        if table.indexes and replacing:  # one statement would journal many scattered pages
+            driver.executemany(f"{start} {row} {replacing}", parameters)
+        else:
+            statement = f"{start} {','.join([row] * size)} {replacing}"
+            driver.execute(statement, list(chain.from_iterable(parameters)))
+    _execute_many(connection, f"{_insertion(table)} {replacing}", rows[whole:])
 
 
 def _insertion(table: Table) -> str:

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
+from itertools import groupby
 from typing import Any, Final
 
 from sqlalchemy import Connection, Select, Table, delete, func, insert, select
@@ -9,7 +10,7 @@ from sqlalchemy import Connection, Select, Table, delete, func, insert, select
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.deriving.changes import Writes
-from twinledger.mirror.database.deriving.state_rows import projections_of, rows_of
+from twinledger.mirror.database.deriving.state_rows import PROJECTIONS, Projection, prefix_of, rows_of
 from twinledger.mirror.database.schema import Values, twin_counts, twins
 
 _IDS_IN_A_QUERY: Final = 5_000
@@ -23,17 +24,13 @@ def apply_writes(connection: Connection, writes: Writes, changed_twins: Collecti
     counts_before = _count(connection, changed_twins)
     stored: defaultdict[Table, list[Values]] = defaultdict(list)
     removed: defaultdict[Table, list[Values]] = defaultdict(list)
-    for key, raw in sorted(writes.items()):  # neighbours in the order of keys share pages
-        if raw is None:
-            removed[schema.records].append((key,))
-        else:
-            stored[schema.records].append((key, raw))
-        for projection, leading in projections_of(key):
-            table = projection.table
-            rows = [] if raw is None else projection.rows(leading, raw)
-            if not rows or len(leading) < len(table.primary_key):
-                removed[table].append(leading)
-            stored[table] += [leading + rest for rest in rows]
+    in_order = sorted(writes.items())  # neighbours in the order of keys share pages
+    stored[schema.records] = [each for each in in_order if each[1] is not None]
+    removed[schema.records] = [(key,) for key, raw in in_order if raw is None]
+    for prefix, of_kind in groupby(in_order, lambda each: prefix_of(each[0])):
+        named = [(key[len(prefix) :].decode(), raw) for key, raw in of_kind]
+        for projection in PROJECTIONS.get(prefix, ()):
+            _project(projection, named, stored[projection.table], removed[projection.table])
     for table, keys in removed.items():
         bulk.delete(connection, table, keys)
     for table, rows in stored.items():
@@ -41,6 +38,22 @@ def apply_writes(connection: Connection, writes: Writes, changed_twins: Collecti
     differences = _count(connection, changed_twins)
     differences.subtract(counts_before)
     _add_to_counts(connection, differences)
+
+
+def _project(
+    projection: Projection,
+    records: Sequence[tuple[str, bytes | None]],
+    stored: list[Values],
+    removed: list[Values],
+) -> None:
+    """Adds the rows of records of one kind, and the keys of the rows that must go first."""
+    key_length = len(projection.table.primary_key)
+    for name, raw in records:
+        leading = projection.key(name)
+        rows = () if raw is None else projection.rows(leading, raw)
+        if not rows or len(leading) < key_length:
+            removed.append(leading)
+        stored += map(leading.__add__, rows)
 
 
 def _count(connection: Connection, twin_ids: Collection[str]) -> Counter[Values]:

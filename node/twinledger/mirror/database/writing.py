@@ -10,7 +10,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from itertools import dropwhile
+from itertools import dropwhile, repeat
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
@@ -43,6 +43,7 @@ CHUNK_BYTES: Final = 4 << 20
 _SQLITE_SETTINGS: Final = (
     "journal_mode = WAL",
     f"journal_size_limit = {WAL_BYTES_MAX}",
+    f"wal_autocheckpoint = {WAL_BYTES_MAX // 2 // 4096}",  # pages; most are written many times
     "synchronous = FULL",  # the node may prune what the mirror has confirmed
     "cache_size = -65536",  # KiB
     "secure_delete = FAST",  # or emptying a table would write all of its pages to the log
@@ -389,7 +390,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     )
     if has_state:
         state_tables.apply_writes(connection, writes, changes.changed_twins)
-        if any(key.startswith(CORRECTIONS) for key in writes):
+        if any(map(bytes.startswith, writes, repeat(CORRECTIONS))):
             apply_corrections(connection, position.next_height - 1)
         if not complete:
             _complete(connection)

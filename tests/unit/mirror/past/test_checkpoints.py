@@ -205,7 +205,7 @@ def test_a_compaction_keeps_the_rows_that_damaged_samples_do_not_give(url, monke
     last = plant().size - 1
     store_as_1_1_0(url, monkeypatch, last)
     execute(url, f"UPDATE transactions SET signed = x'00' WHERE height = {last - 1}")
-    execute(url, f"UPDATE updates SET authors = 'maker/admin' WHERE height = {last - 2}")
+    execute(url, f"UPDATE transactions SET authors = 'maker/admin' WHERE height = {last - 2}")
     with archived(url, plant()) as mirror:
         assert mirror.writer.compact(no_progress).differing_blocks == 2
         compare(mirror, caplog, range(last - 4, last + 1))

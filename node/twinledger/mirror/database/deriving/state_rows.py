@@ -4,6 +4,7 @@ A kind of record that is to be readable in SQL gets a table in `schema` and an e
 `PROJECTIONS`. All others are only kept in `records`.
 """
 
+from twinledger.twins.series.adding import read_fields
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
@@ -20,7 +21,7 @@ from twinledger.ledger import names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.state import split_leaf
+from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
@@ -68,11 +69,16 @@ class Projection:
     rows: Callable[[Values, bytes], list[Values]]
 
 
+def prefix_of(key: bytes) -> bytes:
+    """Returns the part of a key by which `PROJECTIONS` knows its kind."""
+    return key[: key.find(b"/") + 1] or key
+
+
 def projections_of(key: bytes) -> list[tuple[Projection, Values]]:
     """Returns the projections of a record, each with the leading columns of its rows."""
-    length = key.find(b"/") + 1 or len(key)
-    name = key[length:].decode()
-    return [(each, each.key(name)) for each in PROJECTIONS.get(key[:length], ())]
+    prefix = prefix_of(key)
+    name = key[len(prefix) :].decode()
+    return [(each, each.key(name)) for each in PROJECTIONS.get(prefix, ())]
 
 
 def rows_of(key: bytes, raw: bytes) -> list[tuple[Table, Values]]:
@@ -114,7 +120,7 @@ def _series(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _typed_property(key: Values, raw: bytes) -> list[Values]:
-    return typed_rows(key[1], split_leaf(PROPERTY_FORM, raw)[-1])
+    return typed_rows(key[1], decode_leaf(last_of_leaf(PROPERTY_FORM, raw)))
 
 
 def _series_key(name: str) -> Values:
@@ -123,7 +129,7 @@ def _series_key(name: str) -> Values:
 
 
 def _typed_sample(key: Values, raw: bytes) -> list[Values]:
-    return typed_rows(key[1], split_leaf(SERIES_FORM, raw)[-1])
+    return typed_rows(key[1], decode_leaf(last_of_leaf(SERIES_FORM, raw)))
 
 
 def _content(key: Values, raw: bytes) -> list[Values]:
@@ -142,23 +148,27 @@ def _holders(key: Values, raw: bytes) -> list[Values]:
 
 
 def _totals_key(name: str) -> Values:
-    twin_id, _, rest = name.partition("/")
-    series, _, period = rest.rpartition("/")
-    return (names.twin_id(twin_id), *_period_columns(series, period))
+    series, _, period = name.rpartition("/")
+    return _series_columns(series) + _period_columns(period)
 
 
-@lru_cache(maxsize=1_024)  # many twins have the same series and hours
-def _period_columns(series: str, period: str) -> Values:
-    from_us = Period.parse(period).from_us
-    return names.path(series, PATH_DEPTH_MAX), _PERIODS[len(period)], from_us
+@lru_cache(maxsize=1)  # the totals of a series follow one another
+def _series_columns(name: str) -> Values:
+    twin_id, _, series = name.partition("/")
+    return names.twin_id(twin_id), names.path(series, PATH_DEPTH_MAX)
+
+
+@lru_cache(maxsize=1_024)
+def _period_columns(name: str) -> Values:
+    from_us = Period.parse(name).from_us
+    return _PERIODS[len(name)], from_us
 
 
 def _totals(_key: Values, raw: bytes) -> list[Values]:
-    totals = PeriodRecord.decode(raw)
-    numbers = [
-        None if each is None else each + 0.0 for each in (totals.min, totals.max, totals.sum)
-    ]
-    return [(totals.samples, totals.numbers, *numbers, totals.corrections)]
+    _, samples, numbers, least, greatest, total, _, _, _, *corrected = read_fields(raw)
+    if least is not None:
+        least, greatest = least + 0.0, greatest + 0.0
+    return [(samples, numbers, least, greatest, total + 0.0, corrected[0] if corrected else 0)]
 
 
 def _correction_key(name: str) -> Values:

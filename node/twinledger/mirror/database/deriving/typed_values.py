@@ -144,7 +144,7 @@ def _number_key(number: float) -> str:
     nearest = number + 0.0
     bits = int.from_bytes(struct.pack(">d", abs(nearest)))
     distance = int(number) - int(nearest) + _ROUNDING_MAX
-    return f"{Kind.NUMBER}{_SIGN_BIT + (bits if nearest > 0 else -bits):016x}{distance:03x}"
+    return Kind.NUMBER + f"{_SIGN_BIT + (bits if nearest > 0 else -bits):016x}{distance:03x}"
 
 
 def number_of(sort_key: str) -> float:
@@ -188,4 +188,6 @@ def _segment(name: str) -> str:
 
 def typed_rows(key: str, value: CanonicalValue) -> list[Values]:
     """Returns the rows of a value without their first two columns, the twin and the key."""
+    if type(value) is float:  # as most samples are
+        return [("", 0, _number_key(value), "double", value + 0.0, None, None, None, None)]
     return [(field, position, *columns) for field, position, columns in items_of(key, value)]

@@ -26,10 +26,11 @@ from twinledger.ledger.trees.state_tree_page import (
     Subtree,
     node_hash,
 )
+from twinledger.ledger.trees.subtrees import Changes, number_of
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME
-from twinledger.mirror.database.versions.pages import ChangedSubtree, StoredTree, number_of
+from twinledger.mirror.database.versions.pages import ChangedSubtree, StoredTree
 
 _LEVELS: Final = 10
 """The stored tree begins at this depth, so a change here needs a migration."""
@@ -44,7 +45,7 @@ _TABLES: Final = """
 
 
 class Tree(NamedTuple):
-    """The top of a tree, whose nodes are numbered as in `pages`.
+    """The top of a tree, whose nodes are numbered as in `ledger.trees.subtrees`.
 
     Attributes:
         stored: The stored tree that it changes, if any.
@@ -122,7 +123,7 @@ class Buckets:
     def _subtree(
         self, stored: StoredTree | None, node: int, leaves: Mapping[int, bytes], *visited: int
     ) -> ChangedSubtree:
-        changes: dict[int, Subtree | None] = dict.fromkeys(visited)
+        changes: Changes = dict.fromkeys(visited)
         for path, leaf in leaves.items():
             changes[path] = NO_LEAVES if leaf.startswith(_DELETED) else leaf
         try:

@@ -82,7 +82,7 @@ class PastState:
         else:
             derivation = self._derivations.of_all(self._covered, self._height)
         keys = sorted([key for key in derivation.written if key.startswith(prefix)])
-        derived = {key: derivation.value(key) or b"" for key in keys}
+        derived = {key: derivation.value(key) for key in keys}
         rows = (each for each in self._rows.scan(prefix) if each[0] not in derived)
         return iter(merge(rows, derived.items()))
 
