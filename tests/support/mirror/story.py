@@ -34,6 +34,7 @@ from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.passing import Passing
 from twinledger.mirror.database.versions.summaries import summaries
 from twinledger.mirror.database.writing import Writer
 from twinledger.twins.access_rules import Permission
@@ -169,7 +170,7 @@ def content(database: Database) -> dict[str, list[tuple[Any, ...]]]:
         }
         versions = set(map(tuple, connection.execute(select(schema.record_versions))))
         for covered in covered_ranges(connection):
-            derivation = Derivation(connection, covered, covered.start)
+            derivation = Derivation(connection, covered, Passing(covered.start))
             for each in summaries(connection, covered):
                 keys = derivation.add_block(each)
                 versions |= {(key, each.height, derivation.value(key)) for key in keys}

@@ -126,6 +126,7 @@ version_checkpoints: Final = Table(
     _required("effort_max", BigInteger),
     Column("tree_from", BigInteger),  # the first height of its rows in `tree_pages`, if it has any
     Column("pending", LargeBinary),  # NULL while it has no tree
+    Column("passing", LargeBinary),  # NULL while a repair makes it again
 )
 tree_pages: Final = _table(
     "tree_pages",

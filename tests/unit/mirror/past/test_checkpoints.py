@@ -22,7 +22,7 @@ from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.versions import buckets, checkpoints, pages, storing
+from twinledger.mirror.database.versions import buckets, checkpoints, pages, passing, storing
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.versions.summaries import in_state_tree, undivided
 from twinledger.mirror.past.archive import ArchiveChain
@@ -40,8 +40,9 @@ both = pytest.mark.parametrize(
 
 @pytest.fixture(autouse=True)
 def _small_limits(monkeypatch):
-    for name, value in {"EFFORT_MIN": 250, "EFFORT_OF_A_KEY": 1, "SETTLED_KEYS_MIN": 3}.items():
-        monkeypatch.setattr(checkpoints, name, value)
+    monkeypatch.setattr(checkpoints, "SETTLED_KEYS_MIN", 3)
+    monkeypatch.setattr(checkpoints, "EFFORT_MAX", 200)
+    monkeypatch.setattr(passing, "_STEP_BYTES", 100)
     monkeypatch.setattr(buckets, "_LEVELS", 1)
     monkeypatch.setattr(pages, "_ROWS_OF_A_PAGE_MAX", 3)
 
@@ -138,7 +139,7 @@ def test_every_height_is_proven_although_most_totals_have_no_row(database_url, c
         stored = versions(mirror)
         assert all(plant().blocks[height].writes[key] == raw for key, height, raw in stored)
         for key in (MONTH, b"twin/meter", b"telemetry/ruled/t"):
-            assert sum(row[0] == key for row in stored) <= ROUNDS // 2
+            assert sum(row[0] == key for row in stored) <= 2
 
 
 @pytest.mark.full
@@ -239,8 +240,15 @@ def test_a_damaged_tree_only_slows_a_proof_until_it_is_replaced(url, caplog, sta
     "statement",
     [
         "DELETE FROM record_versions WHERE key = CAST('totals/meter/t/1970-01-01T02' AS BLOB)",
-        "UPDATE version_summaries SET roots = randomblob(length(roots)) WHERE height = 15",
-        pytest.param("DELETE FROM version_summaries WHERE height = 15", marks=pytest.mark.full),
+        *(
+            pytest.param(each, marks=pytest.mark.full)
+            for each in (
+                "UPDATE version_summaries SET roots = randomblob(length(roots)) WHERE height = 15",
+                "DELETE FROM version_summaries WHERE height = 15",
+                """UPDATE version_checkpoints SET passing = substr(passing, 1, 300)
+                WHERE height = (SELECT min(height) FROM version_checkpoints WHERE height > 12)""",
+            )
+        ),
     ],
 )
 def test_a_check_finds_what_spoils_derived_versions_and_a_replay_mends_it(url, caplog, statement):
@@ -250,4 +258,5 @@ def test_a_check_finds_what_spoils_derived_versions_and_a_replay_mends_it(url, c
         execute(url, statement)
         mending = mend(mirror.database, mirror.writer, check(mirror.database).unsound_heights)
         assert (len(mending.replaced), mending.removed, mending.kept) == (1, (), ())
+        mirror.writer.replace_trees(no_progress)
         compare(mirror, caplog)

@@ -11,7 +11,7 @@ _TABLES: Final = {
         roots {bytes} NOT NULL, effort BIGINT NOT NULL, effort_max BIGINT NOT NULL,
         PRIMARY KEY (height))""",
     "version_checkpoints": """(height BIGINT NOT NULL, effort_max BIGINT NOT NULL,
-        tree_from BIGINT, pending {bytes}, PRIMARY KEY (height))""",
+        tree_from BIGINT, pending {bytes}, passing {bytes}, PRIMARY KEY (height))""",
     "tree_pages": """(node {bytes} NOT NULL, height BIGINT NOT NULL, whole_at BIGINT NOT NULL,
         slots {bytes} NOT NULL, PRIMARY KEY (node, height)){end}""",
 }

@@ -6,10 +6,11 @@ its range, so whatever is known of the heights below cannot change its result. R
 two that meet become one.
 
 A sample rewrites its series, three totals and its twin. These *passing* versions follow from the
-stored transactions, so they get no rows. A *checkpoint* stores the last of them, and later ones are
-derived from there. It also brings a stored copy of the state tree up to date.
+stored transactions, so they get no rows. A *checkpoint* packs the newest of them, and later ones
+are derived from there. The last version of a key that has *settled*, such as that of a past hour,
+gets a row and enters a stored copy of the state tree.
 
 For reading: `lookups` (the rows), `summaries` (what each block changed), `recordings` (its
-samples), `derivation` (the passing versions), `states`, `pages` and `buckets` (trees).
+samples), `passing` and `derivation` (passing versions), `states`, `pages` and `buckets` (trees).
 For the writer: `checkpoints`, `storing`, `compaction`. Then `checking`.
 """

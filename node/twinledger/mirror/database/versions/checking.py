@@ -32,6 +32,7 @@ from twinledger.mirror.database.roots import SCRATCH_NAME, page_table
 from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
+from twinledger.mirror.database.versions.passing import Passing, last_passing
 from twinledger.mirror.database.versions.summaries import summaries
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
@@ -73,30 +74,38 @@ def _first_unsound(
     connection: Connection, scratch: sqlite3.Connection, covered: range
 ) -> int | None:
     version = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
-    checkpoints, later = set[int](), iter(summaries(connection, range(0)))
+    checkpoints, later = set[int](), summaries(connection, range(0))
     if schema.is_in_version(schema.version_summaries, version):
-        checkpoints = set(connection.scalars(select(schema.version_checkpoints.c.height)))
-        later = summaries(connection, covered)
-    trees, derivation = _NewestTrees(scratch), Derivation(connection, covered, covered.start)
-    summary = next(later, None)
-    for height in covered:
-        keys: list[bytes] | None = []
-        if summary is not None and summary.height == height:
-            keys = None
-            with suppress_codes(Code.DATA_DAMAGED):
-                keys = derivation.add_block(summary)
-            summary = next(later, None)
-        if keys is None:
-            return height
-        derivation.reach(height)
-        passing = [(key, derivation.value(key)) for key in set(keys) if key in derivation.written]
-        if not trees.reach(height, passing, _state_root(connection, height)):
-            return height
-        if height in checkpoints:
-            if derivation.written:  # the checkpoint lacks their rows
-                return min(derivation.written.values())
-            derivation = Derivation(connection, covered, height)
-    return None
+        stored = schema.version_checkpoints.c
+        query = select(stored.height).where(stored.passing.is_not(None))
+        checkpoints, later = set(connection.scalars(query)), summaries(connection, covered)
+    trees, derived = _NewestTrees(scratch), Derivation(connection, covered, Passing(covered.start))
+    summary, height = next(later, None), covered.start
+    with suppress_codes(Code.DATA_DAMAGED):
+        for height in covered:
+            keys = set[bytes]()
+            if summary is not None and summary.height == height:
+                keys, summary = set(derived.add_block(summary)), next(later, None)
+            derived.reach(height)
+            passing = [(key, derived.value(key)) for key in keys if key in derived.written]
+            if not trees.reach(height, passing, _state_root(connection, height)):
+                return height
+            if height in checkpoints:
+                packed = Derivation(connection, covered, last_passing(connection, covered, height))
+                if (first := _first_difference(derived, packed)) is not None:
+                    return first
+                derived = packed
+        return None
+    return height
+
+
+def _first_difference(derived: Derivation, packed: Derivation) -> int | None:
+    """Returns a checkpoint's height if it has a false version, else that of one that it lacks."""
+    for key, height in packed.written.items():
+        if derived.written.get(key) != height or derived.value(key) != packed.value(key):
+            return packed.height
+    lacking = (height for key, height in derived.written.items() if key not in packed.written)
+    return min(lacking, default=None)
 
 
 def _entries(key: bytes, raw: bytes | None) -> list[tuple[str, bytes, bytes]]:

@@ -1,14 +1,17 @@
-"""Checkpoints: heights at which the rows give the whole state, and which have a stored tree.
+"""Checkpoints: the heights from which passing versions are derived, and trees are built.
 
 A checkpoint costs disk for each series, and a proof costs time for each sample since the last one.
-So one is due after about 36 readings of every series that is being written.
+So one is due after about nine readings of every series that is being written.
 
 The stored tree leaves out the *pending* keys. Those were written lately and will be written again,
 so every proof has to hash them anyway. Hence an hour's totals enter the tree once, when it is over.
 """
 
 import logging
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
@@ -22,8 +25,11 @@ from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.database.versions.buckets import Buckets
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.pages import StoredTree
+from twinledger.mirror.database.versions.passing import Passing, last_passing, pack_passing
 from twinledger.mirror.database.versions.recordings import last_passing_writes
+from twinledger.mirror.database.versions.states import Derivations
 from twinledger.mirror.database.versions.summaries import (
+    LEAF_EFFORT,
     OUTSIDE_STATE_TREE,
     Division,
     in_state_tree,
@@ -35,9 +41,10 @@ from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.state_keys import TELEMETRY
 
 EFFORT_MIN: Final = 20_000
-EFFORT_MAX: Final = 2_000_000
+EFFORT_MAX: Final = 1_000_000
+EFFORT_OF_A_SERIES: Final = 12
 EFFORT_OF_A_KEY: Final = 52
-"""The effort between checkpoints, for each series or other record that is being written."""
+"""The effort between checkpoints, for each series and each other record that is being written."""
 SETTLED_KEYS_MIN: Final = 5_000
 """Fewer keys stay pending, since they would change nearly as many pages."""
 
@@ -71,7 +78,7 @@ class Effort(NamedTuple):
 
     def after(self, block: Division) -> "Effort":
         """Returns it after one more block."""
-        limit = self.limit + EFFORT_OF_A_KEY * block.new_series
+        limit = self.limit + (EFFORT_OF_A_SERIES + LEAF_EFFORT) * block.new_series
         return Effort(self.spent + block.effort, min(limit, EFFORT_MAX))
 
 
@@ -115,70 +122,110 @@ def all_tree_keys(connection: Connection) -> Iterator[bytes]:
 def store_checkpoint(connection: Connection, height: int, *, is_present: bool = False) -> Effort:
     """Makes a covered height a checkpoint. `is_present` says that `records` has its state."""
     covered = next(each for each in lookups.covered_ranges(connection) if height in each)
-    written = store_passing(connection, covered, height, is_present=is_present)
-    width = sum(key.startswith(TELEMETRY) for key in written)
-    base = base_of(connection, covered, height - 1)
-    tree = None
+    start, packed = last_passing(connection, covered, height - 1), b""
+    written, current = dict[bytes, int](), set[bytes]()
+    with _tolerating_damage():
+        written = _last_writes(connection, start, height)
+        if (own := last_passing(connection, covered, height)).height == height:
+            current, packed = set(own.heights()), own.packed  # only its tree is missing
+        else:
+            current = _still_changing(written, start.height)
+            versions = _Versions(connection, covered, height, written, is_present=is_present)
+            versions.store(written.keys() - current)
+            packed = pack_passing(map(versions.read, lookups.pages_of(sorted(current))))
+    limit = EFFORT_OF_A_SERIES * sum(key.startswith(TELEMETRY) for key in current)
+    base, tree = base_of(connection, covered, height - 1), None
     if base is not None and _are_summarized(connection, height - 1, height):
         with suppress_codes(Code.DATA_DAMAGED), connection.begin_nested():  # then it begins anew
-            others = _last_kept_writes(connection, range(base.height + 1, height + 1))
-            width += sum(not key.startswith(TOTALS) for key in others)
-            written |= {key: max(at, written.get(key, 0)) for key, at in others.items()}
-            tree = _next_tree(connection, covered, height, base, written)
+            each_block = summaries(connection, range(base.height + 1, height + 1))
+            kept = {key: each.height for each in each_block for key in unpack_keys(each.keys)}
+            limit += EFFORT_OF_A_KEY * sum(not key.startswith(TOTALS) for key in kept)
+            lately = {key for key, at in kept.items() if at > (base.height + height) // 2}
+            changed = {*unpack_keys(base.pending), *in_state_tree(written), *kept}
+            tree = _next_tree(connection, covered, height, base, changed, current | lately)
     tree_from, pending = tree or _first_tree(connection, covered, height)
-    limit = min(max(EFFORT_OF_A_KEY * width, EFFORT_MIN), EFFORT_MAX)
-    row = (height, limit, tree_from, pack_keys(pending))
+    limit = min(max(limit, EFFORT_MIN), EFFORT_MAX)
+    row = (height, limit, tree_from, pack_keys({*pending, *in_state_tree(current)}), packed)
     bulk.upsert(connection, schema.version_checkpoints, [row])
     return Effort(0, limit)
 
 
-def store_passing(
-    connection: Connection, covered: range, height: int, *, is_present: bool = False
-) -> dict[bytes, int]:
-    """Gives rows to the passing versions that hold at a height.
+def settle_all(connection: Connection, covered: range, height: int) -> None:
+    """Gives a row to every passing version that holds at a height."""
+    with _tolerating_damage():
+        written = _last_writes(connection, last_passing(connection, covered, height), height)
+        _Versions(connection, covered, height, written, is_present=False).store(written)
 
-    Returns the height of each key's last passing version since the checkpoint before.
-    """
-    start = lookups.checkpoint_height(connection, covered, height - 1)
-    derivation = Derivation(connection, covered, start)
+
+def _last_writes(connection: Connection, start: Passing, height: int) -> dict[bytes, int]:
+    return start.heights() | last_passing_writes(connection, range(start.height + 1, height + 1))
+
+
+def _still_changing(written: Mapping[bytes, int], after: int) -> set[bytes]:
+    """Returns the keys written after a height; of totals, only the last month, day and hour."""
+    keys = sorted([key for key, height in written.items() if height > after])
+    last = {(key.rpartition(b"/")[0], len(key)): key for key in keys if key.startswith(TOTALS)}
+    return {*last.values(), *[key for key in keys if not key.startswith(TOTALS)]}
+
+
+@contextmanager
+def _tolerating_damage() -> Iterator[None]:
+    """A damaged past must not stop the present. No proof trusts the versions."""
     try:
-        written = last_passing_writes(connection, range(start + 1, height + 1))
-        for page in lookups.pages_of(sorted(written)):
-            newest = lookups.heights_of_rows(connection, page, covered, height)
-            keys = [key for key in page if (newest[key] or 0) < written[key]]
-            if is_present or not keys:
-                values = bulk.rows_by_key(connection, schema.records, [(key,) for key in keys])
-            else:
-                derivation.advance(height)
-                values = [(key, derivation.value(key)) for key in keys]
-            rows = [(key, written[key], raw) for key, raw in values]
-            bulk.insert(connection, schema.record_versions, rows)
+        yield
     except LedgerError as error:
         if error.code is not Code.DATA_DAMAGED:
             raise
-        # A damaged past must not stop the present. No proof trusts the rows.
         _logger.error("%s are damaged; run `twinledger mirror check`", error.detail)  # noqa: TRY400
-        return {}
-    return written
 
 
-def _last_kept_writes(connection: Connection, heights: range) -> dict[bytes, int]:
-    each_block = summaries(connection, heights)
-    return {key: each.height for each in each_block for key in unpack_keys(each.keys)}
+@dataclass(frozen=True)
+class _Versions:
+    """The values at a height of the keys that have passing versions, with the last of those."""
+
+    connection: Connection
+    covered: range
+    height: int
+    written: Mapping[bytes, int]
+    is_present: bool
+
+    def store(self, keys: Iterable[bytes]) -> None:
+        for page in lookups.pages_of(sorted(keys)):
+            newest = lookups.heights_of_rows(self.connection, page, self.covered, self.height)
+            if lacking := [key for key in page if (newest[key] or 0) < self.written[key]]:
+                bulk.insert(self.connection, schema.record_versions, self.read(lacking))
+
+    def read(self, keys: Sequence[bytes]) -> list[tuple[bytes, int, bytes]]:
+        if self.is_present:
+            values = dict(bulk.rows_by_key(self.connection, schema.records, [*zip(keys)]))
+        else:
+            values = lookups.values_at(self.connection, keys, self.covered, self.height)
+            values |= {
+                key: self._derived.value(key) for key in keys if key in self._derived.written
+            }
+        return [
+            (key, self.written[key], raw) for key in keys if type(raw := values.get(key)) is bytes
+        ]
+
+    @cached_property
+    def _derived(self) -> Derivation:
+        return Derivations(self.connection).of_all(self.covered, self.height)
 
 
 def _next_tree(
-    connection: Connection, covered: range, height: int, base: Base, written: Mapping[bytes, int]
+    connection: Connection,
+    covered: range,
+    height: int,
+    base: Base,
+    changed: set[bytes],
+    changing: set[bytes],
 ) -> tuple[int | None, Collection[bytes]]:
     """Adds the keys that have settled to a tree. Returns its first height and the pending keys."""
-    lately = height - (height - base.height) // 4
-    pending = {*unpack_keys(base.pending), *in_state_tree(written)}
-    settled = sorted([key for key in pending if written.get(key, 0) < lately])
     first = None if base.tree is None else base.tree.first
-    if len(settled) < SETTLED_KEYS_MIN:
-        return first, pending
-    _store_leaves(connection, covered, height, base.tree, settled)
-    return height if first is None else first, pending.difference(settled)
+    if len(settled := changed - changing) < SETTLED_KEYS_MIN:
+        return first, changed
+    _store_leaves(connection, covered, height, base.tree, sorted(settled))
+    return height if first is None else first, changed - settled
 
 
 def _first_tree(

@@ -20,6 +20,7 @@ from twinledger.mirror.database.roots import SCRATCH_NAME, scratch_database
 from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.database.versions.checkpoints import effort_at, store_checkpoint
 from twinledger.mirror.database.versions.derivation import Derivation
+from twinledger.mirror.database.versions.passing import Passing, last_passing
 from twinledger.mirror.database.versions.summaries import Division, divide, undivided
 
 Transactions: TypeAlias = Callable[[], AbstractContextManager[Connection]]
@@ -107,7 +108,8 @@ def _compact_to_checkpoint(
     with typed_errors(SCRATCH_NAME):
         (height,) = scratch.execute("SELECT min(height) FROM heights").fetchone()
     covered = next(each for each in lookups.covered_ranges(connection) if height in each)
-    effort, last_rows = effort_at(connection, height - 1), dict[bytes, int]()
+    effort, start = effort_at(connection, height - 1), last_passing(connection, covered, height - 1)
+    last_rows = start.heights() if start.height == height - 1 else {}
     while (writes := _take_writes(connection, scratch, height)) is not None:
         verified = _verified_division(connection, covered, height, writes)
         block = verified or undivided(height, writes)
@@ -140,7 +142,7 @@ def _verified_division(
     """Divides a block's rows; returns None unless exactly the passing ones can be derived."""
     with suppress_codes(Code.DATA_DAMAGED):
         block = divide(connection, height, writes)
-        derivation = Derivation(connection, covered, height - 1)  # that height still has its rows
+        derivation = Derivation(connection, covered, Passing(height - 1))  # it still has its rows
         derived = {key: derivation.value(key) for key in derivation.add_block(block.summary)}
         if derived == {key: raw for key, raw in writes.items() if key not in block.kept}:
             return block

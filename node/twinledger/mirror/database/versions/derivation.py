@@ -1,4 +1,4 @@
-"""Derives passing versions, by adding the recorded samples to the rows of a checkpoint."""
+"""Derives passing versions, by adding the recorded samples to those of a checkpoint."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
@@ -11,6 +11,7 @@ from sqlalchemy import Connection
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database.versions.lookups import RowState, pages_of, versions_at
+from twinledger.mirror.database.versions.passing import Passing
 from twinledger.mirror.database.versions.recordings import (
     reading_block,
     recordings,
@@ -19,8 +20,9 @@ from twinledger.mirror.database.versions.recordings import (
 from twinledger.mirror.database.versions.summaries import Summary, summaries
 from twinledger.twins.models import CompiledModel
 from twinledger.twins.models.records import load_model
-from twinledger.twins.reading import find_twin
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.recordings import Records, record_of
+from twinledger.twins.state_keys import twin_key
 
 _MODELS_KEPT: Final = 64
 
@@ -38,9 +40,10 @@ class Derivation:
     """
 
     def __init__(
-        self, connection: Connection, covered: range, checkpoint: int, twin_id: TwinId | None = None
+        self, connection: Connection, covered: range, start: Passing, twin_id: TwinId | None = None
     ) -> None:
-        self.checkpoint = self.height = checkpoint
+        """Raises DATA_DAMAGED if the packed versions cannot be read."""
+        self.checkpoint = self.height = start.height
         self.written: dict[bytes, int] = {}
         self.settled: set[bytes] = set()
         self._connection, self._covered, self._twin_id = connection, covered, twin_id
@@ -49,6 +52,15 @@ class Derivation:
         """The keys of `_values`, by the height of their next row."""
         self._replacing_heights: list[int] = []
         self._model = lru_cache(_MODELS_KEPT)(self._load_model)
+        versions = start.versions()
+        if twin_id is not None:
+            name = [twin_id.encode()]
+            versions = (each for each in versions if each[0].split(b"/", 2)[1:2] == name)
+        for page in pages_of(versions):
+            newest_rows = self._load([key for key, _, _ in page])
+            for key, height, raw in page:
+                if newest_rows.get(key, height) < height:
+                    self._values[key], self.written[key] = raw, height
 
     def value(self, key: bytes) -> bytes:
         """Returns the value of a key of `written`."""
@@ -90,17 +102,22 @@ class Derivation:
     def _summaries(self, heights: range) -> Iterable[Summary]:
         if self._twin_id is None:
             return summaries(self._connection, heights)
-        twin = find_twin(RowState(self._connection, self._covered, self.height), self._twin_id)
-        version = 0 if twin is None else twin.version
+        self._load([key := twin_key(self._twin_id)])
+        exists = self._values[key] is not None
+        version = TwinRecord.decode(self._twin_id, self.value(key)).version if exists else 0
         return summaries_of_twin(self._connection, self._twin_id, version, heights)
 
-    def _load(self, keys: Iterable[bytes]) -> None:
-        for page in pages_of(sorted(set(filterfalse(self._values.__contains__, keys)))):
-            for each in versions_at(self._connection, page, self._covered, self.height):
-                self._values[each.key] = each.value
-                if each.until not in self._replaced:
-                    heappush(self._replacing_heights, each.until)
-                self._replaced[each.until].append(each.key)
+    def _load(self, keys: Iterable[bytes]) -> dict[bytes, int]:
+        """Reads the rows of those keys that it lacks, and returns their heights."""
+        heights, values, replaced = {}, self._values, self._replaced
+        for page in pages_of(sorted(set(filterfalse(values.__contains__, keys)))):
+            rows = versions_at(self._connection, page, self._covered, self.height)
+            for key, value, since, until in rows:
+                values[key], heights[key] = value, since
+                if until not in replaced:
+                    heappush(self._replacing_heights, until)
+                replaced[until].append(key)
+        return heights
 
     def _load_model(self, name: str) -> CompiledModel | None:
         return load_model(RowState(self._connection, self._covered, self.height), name)

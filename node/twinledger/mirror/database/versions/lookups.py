@@ -6,7 +6,7 @@ Every query takes a few steps in the index for each key, however many versions t
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from sqlalchemy import Connection, func, select
 
@@ -17,6 +17,7 @@ PAGE_KEYS: Final = 500
 AFTER_ALL_KEYS: Final = b"\xff"  # keys are ASCII
 AFTER_ALL_HEIGHTS: Final = 1 << 62
 
+_Item = TypeVar("_Item")
 _KEYS: Final = f"""
     WITH RECURSIVE walk(key) AS (
         SELECT (SELECT key FROM record_versions WHERE key >= ? ORDER BY key LIMIT 1)
@@ -62,9 +63,9 @@ def checkpoint_height(connection: Connection, covered: range, height: int) -> in
     return int(query_rows(connection, query, (covered.start, height))[0][0] or covered.start)
 
 
-def pages_of(keys: Iterable[bytes]) -> Iterator[list[bytes]]:
-    """Yields keys in lists of at most `PAGE_KEYS`."""
-    rest = iter(keys)
+def pages_of(items: Iterable[_Item]) -> Iterator[list[_Item]]:
+    """Yields items in lists of at most `PAGE_KEYS`."""
+    rest = iter(items)
     return iter(lambda: list(islice(rest, PAGE_KEYS)), [])
 
 

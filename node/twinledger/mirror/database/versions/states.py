@@ -8,7 +8,8 @@ from sqlalchemy import Connection
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database.versions.derivation import Derivation
-from twinledger.mirror.database.versions.lookups import RowState, checkpoint_height
+from twinledger.mirror.database.versions.lookups import RowState
+from twinledger.mirror.database.versions.passing import last_passing
 from twinledger.mirror.database.versions.summaries import PASSING
 from twinledger.twins.state_keys import TWINS
 
@@ -27,11 +28,11 @@ class Derivations:
         self, covered: range, height: int, progress: Callable[[int, int], None] = lambda *_: None
     ) -> Derivation:
         """Returns the passing versions of a height. The next call may change the result."""
-        checkpoint = checkpoint_height(self._connection, covered, height)
+        start = last_passing(self._connection, covered, height)
         whole, self._whole = self._whole, None  # an error must not leave half a block
-        if whole is None or whole.checkpoint != checkpoint or whole.height > height:
-            whole = Derivation(self._connection, covered, checkpoint)
-        whole.advance(height, lambda at: progress(at - checkpoint, height - checkpoint))
+        if whole is None or whole.checkpoint != start.height or whole.height > height:
+            whole = Derivation(self._connection, covered, start)
+        whole.advance(height, lambda at: progress(at - start.height, height - start.height))
         self._whole = whole
         return whole
 
@@ -40,8 +41,8 @@ class Derivations:
         if self._whole is not None and self._whole.height == height:
             return self._whole
         if (twin_id, height) not in self._of_twins:
-            checkpoint = checkpoint_height(self._connection, covered, height)
-            derivation = Derivation(self._connection, covered, checkpoint, twin_id)
+            start = last_passing(self._connection, covered, height)
+            derivation = Derivation(self._connection, covered, start, twin_id)
             derivation.advance(height)
             if len(self._of_twins) >= _TWINS_KEPT:
                 del self._of_twins[next(iter(self._of_twins))]

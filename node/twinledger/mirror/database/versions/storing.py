@@ -16,6 +16,7 @@ from twinledger.mirror.database.schema import (
     record_versions,
     records,
     replay_failures,
+    version_checkpoints,
     version_ranges,
     version_summaries,
 )
@@ -69,6 +70,8 @@ def replace(connection: Connection, heights: range, blocks: Iterable[ReplayedBlo
     """Replaces the rows of covered heights, of which none begins a range with a copied state."""
     bounds = heights.start, heights.stop - 1
     connection.execute(delete(record_versions).where(record_versions.c.height.between(*bounds)))
+    checkpoint = update(version_checkpoints).where(version_checkpoints.c.height.between(*bounds))
+    connection.execute(checkpoint.values(passing=None))
     for height, block in zip(heights, blocks, strict=True):
         rows = [(key, height, raw) for key, raw in block.writes.items()]
         bulk.insert(connection, record_versions, rows)
@@ -152,7 +155,7 @@ def _join_at(connection: Connection, height: int) -> None:
     upper = next((each for each in covered if each.start == height), None)
     if lower is None or upper is None:
         return
-    checkpoints.store_passing(connection, lower, height - 1)
+    checkpoints.settle_all(connection, lower, height - 1)
     for keys in key_pages(connection):
         before = values_at(connection, keys, lower, height - 1)
         after = values_at(connection, keys, upper, height)

@@ -28,7 +28,7 @@ _CHANGING_SERIES: Final = frozenset(
     {EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.SAMPLES_CORRECTED}
 )
 """After these, the samples of the same block do not follow from the state before it."""
-_LEAF_EFFORT: Final = 8
+LEAF_EFFORT: Final = 8
 _TRANSACTION_EFFORT: Final = 3
 _SAMPLES_IN_ONE_EFFORT: Final = 8
 _HASH_SIZE: Final = len(ZERO_HASH)
@@ -81,9 +81,7 @@ class Division(NamedTuple):
 def undivided(height: int, writes: Writes) -> Division:
     """Returns the division that keeps every write."""
     keys = in_state_tree(writes)
-    return Division(
-        Summary(height, pack_keys(keys), b"", b""), writes, 1 + _LEAF_EFFORT * len(keys)
-    )
+    return Division(Summary(height, pack_keys(keys), b"", b""), writes, 1 + LEAF_EFFORT * len(keys))
 
 
 def divide(connection: Connection, height: int, writes: Writes) -> Division:
@@ -103,7 +101,7 @@ def divide(connection: Connection, height: int, writes: Writes) -> Division:
     summary, _, effort, _ = undivided(height, kept)
     new_hours, new_series = _count_new(hours, writes)
     effort += len(hours) + updates + samples // _SAMPLES_IN_ONE_EFFORT
-    effort += _TRANSACTION_EFFORT * transactions + _LEAF_EFFORT * new_hours
+    effort += _TRANSACTION_EFFORT * transactions + LEAF_EFFORT * new_hours
     in_order = b"".join([roots[twin_id] for twin_id in sorted(roots)])
     summary = summary._replace(twins=pack_keys(roots), roots=in_order)
     return Division(summary, kept, effort, new_series)
