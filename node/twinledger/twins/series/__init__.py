@@ -5,4 +5,5 @@ Samples themselves stay in their blocks. The operations are in ``twins.operation
 Read in this order: ``totals`` (by hour, day and month), ``adding`` (what a sample does to them),
 ``range_totals`` (their sums), ``corrections`` (replaced and withdrawn samples), ``recounts`` (the
 totals of an hour after them) and ``rollup`` (its day, its month and its neighbours).
+``recordings`` repeats the writes of samples for a mirror.
 """

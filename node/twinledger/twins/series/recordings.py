@@ -1,7 +1,7 @@
 """Repeats the writes of committed samples, for a reader that has the records from before them.
 
 It makes none of execution's checks, and encodes only the last record of a series. Whoever uses the
-result compares it with a state root.
+result compares it with a state root. It must agree with ``operations.telemetry``.
 """
 
 from __future__ import annotations
