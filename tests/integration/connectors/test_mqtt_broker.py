@@ -64,10 +64,16 @@ def test_a_flood_waits_at_the_broker_while_the_outbox_is_slow(layout, tmp_path, 
             await publish(broker, "plant/loud", *["1"] * count)
             await until(lambda: session.is_full)
             assert len(session._inbox) == WINDOW
+            with monkeypatch.context() as patch:  # the answer to a ping waits behind the flood
+                patch.setattr("twinledger.connectors.mqtt.session._ANSWER_SECONDS", 0)
+                ping = asyncio.create_task(session.round_trip())
+                for _ in range(10):
+                    await asyncio.sleep(0)
             codes = []
             outbox.problems._on_problem = lambda problem: codes.append(problem.code)
             task = asyncio.create_task(Intake(settings, outbox).run(session))
             await until(lambda: outbox.status().accepted == count)
+            await ping
             await cancel_and_wait(task)
             assert Code.MESSAGE_FLOOD in codes
 

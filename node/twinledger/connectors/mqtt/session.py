@@ -7,7 +7,7 @@ in which its packet id might belong to another message.
 import asyncio
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -121,6 +121,8 @@ class Session:
         """One at a time: that suits every Receive Maximum, and shows which one is refused."""
         self._inbox: list[Message] = []
         self._inbox_bytes = 0
+        self._fillings = 0
+        """How often the inbox has become full."""
         self._replies: dict[int | None, Sequence[Any] | None] = {0: None}
         """The awaited reason codes by packet id, None until they come. 0 stands for connecting."""
         self._changed = asyncio.Event()
@@ -354,6 +356,7 @@ class Session:
         self._inbox.append(Message(topic, payload, packet_id, dup, is_replayed, is_copy))
         self._inbox_bytes += len(topic) + len(payload)
         self.received += 1
+        self._fillings += self.is_full
         self._peak = max(self._peak, self.received - self._acknowledged)
         self._changed.set()
 
@@ -382,12 +385,15 @@ class Session:
 
     async def _answer(self, has_come: Callable[[], bool], action: str) -> None:
         self._watch_socket()
-        try:
-            async with asyncio.timeout(_ANSWER_SECONDS):
-                await self._until(has_come)
-        except TimeoutError:
-            detail = f"{self._broker.address}: no answer to {action}"
-            raise LedgerError(Code.BROKER_UNREACHABLE, detail) from None
+        while not has_come():
+            fillings, was_full = self._fillings, self.is_full
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_ANSWER_SECONDS):
+                    await self._until(has_come)
+            # Behind a backlog the answer is late because of the connector, not the broker.
+            if not (has_come() or was_full or self._fillings > fillings):
+                detail = f"{self._broker.address}: no answer to {action}"
+                raise LedgerError(Code.BROKER_UNREACHABLE, detail)
 
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
