@@ -5,6 +5,6 @@ installed package.
 
 Read in this order: load (closed and open loops), measuring (one run, with machine and profiles),
 systems (this ledger, etcd and CometBFT), speed (their comparison), ledgers (large and aged ones),
-targets (this ledger beside an earlier commit). The other folders are independent: cluster, hostile,
-mirror and parts. Tests use chain and links, too.
+targets (this ledger beside an earlier commit), plant (many series). The other folders are
+independent: cluster, hostile, mirror and parts. Tests use chain and links, too.
 """

@@ -21,6 +21,7 @@ COMMANDS: Final = {
     "distance": "cluster.distance",
     "reads": "cluster.reads",
     "telemetry": "cluster.telemetry",
+    "plant": "plant.main",
     "import": "cluster.imports",
     "connectors": "cluster.connectors",
     "steady": "cluster.steady",

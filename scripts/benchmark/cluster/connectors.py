@@ -9,26 +9,24 @@ The MQTT connector gets them from Mosquitto with QoS 1, if that and its clients 
 import asyncio
 import itertools
 import json
-import os
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 import click
 
 from scripts.benchmark.cluster.telemetry import SENSORS
 from scripts.benchmark.systems import ledger
+from scripts.benchmark.systems.mqtt import broker, mosquitto
 from twinledger.client import Ledger
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors import Outbox, Reading, read_status
 from twinledger.connectors.mqtt import running
 from twinledger.connectors.mqtt.settings import Settings
-from twinledger.devnet.creation import HOST, free_ports
+from twinledger.devnet.creation import HOST
 from twinledger.devnet.layout import Layout, profile_path
 from twinledger.ledger.errors import invariant
 
@@ -84,30 +82,6 @@ async def _measure_outbox(outbox: Outbox, seconds: float) -> None:
     await _measure("outbox, one call of one at a time", put, outbox.flush, 1, seconds)
     status = outbox.status()
     invariant(status.recorded == status.accepted, "the outbox has not recorded every sample")
-
-
-def mosquitto() -> str | None:
-    """Returns the path of the broker's program; None if it is not installed."""
-    return shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
-
-
-@contextmanager
-def broker(program: str, folder: Path) -> Iterator[int]:
-    """Runs Mosquitto with an unlimited queue, and yields its port."""
-    (port,) = free_ports(1)
-    lines = f"listener {port} {HOST}", "allow_anonymous true", "max_queued_messages 0"
-    (config := folder / "mosquitto.conf").write_text("\n".join([*lines, "set_tcp_nodelay true\n"]))
-    with subprocess.Popen([program, "-c", config], stderr=subprocess.DEVNULL) as process:  # noqa: S603
-        try:
-            while True:
-                invariant(process.poll() is None, "Mosquitto has not started")
-                with socket.socket() as probe:
-                    if probe.connect_ex((HOST, port)) == 0:
-                        break
-                time.sleep(0.01)
-            yield port
-        finally:
-            process.terminate()
 
 
 async def _measure_mqtt(layout: Layout, folder: Path, port: int, form: str, seconds: float) -> None:

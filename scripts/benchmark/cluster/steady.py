@@ -25,9 +25,9 @@ import psutil
 from paho.mqtt import client as paho
 from paho.mqtt.enums import CallbackAPIVersion
 
-from scripts.benchmark.cluster.connectors import broker, mosquitto
 from scripts.benchmark.machine import cpu_seconds, machine, memory_mb
 from scripts.benchmark.systems.ledger import NODES, twin_name
+from scripts.benchmark.systems.mqtt import broker, mosquitto
 from tests.support.mirror.receiving import Receiving, write_webhooks
 from twinledger.client import Ledger, connect, operations
 from twinledger.devnet.control import Devnet

@@ -3,7 +3,7 @@
 import os
 import time
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any, Final
@@ -11,7 +11,7 @@ from typing import Any, Final
 import click
 
 from scripts.benchmark.machine import machine
-from scripts.benchmark.targets.probes import PROBES, Scale
+from scripts.benchmark.targets.probes import PROBES, Probe, Scale
 from scripts.benchmark.targets.rows import Comparison
 from scripts.benchmark.targets.sides import Side, WorkerFailed
 from twinledger.compiled import FORM
@@ -19,21 +19,25 @@ from twinledger.compiled import FORM
 _LONG: Final = ", ".join(name for name, probe in PROBES.items() if probe.is_long)
 
 
-def _probes(text: str) -> tuple[str, ...]:
+def chosen(probes: Collection[str], text: str) -> tuple[str, ...]:
     """Returns the probes that an option names, in full or by their first word."""
     wanted = [word for word in text.split(",") if word]
     for word in wanted:
-        if not any(word in (name, name.partition("-")[0]) for name in PROBES):
-            raise ValueError(f"there is no {word}; there are {', '.join(PROBES)}")
+        if not any(word in (name, name.partition("-")[0]) for name in probes):
+            raise ValueError(f"there is no {word}; there are {', '.join(probes)}")
     return tuple(
-        name for name in PROBES if not wanted or {name, name.partition("-")[0]} & {*wanted}
+        name for name in probes if not wanted or {name, name.partition("-")[0]} & {*wanted}
     )
 
 
 @click.command(context_settings={"show_default": True})
 @click.option("--against", metavar="COMMIT", help="Run this commit in turns with the working tree.")
 @click.option(
-    "--only", default="", type=_probes, metavar="PROBE,...", help=f"Of {', '.join(PROBES)}."
+    "--only",
+    default="",
+    type=lambda text: chosen(PROBES, text),
+    metavar="PROBE,...",
+    help=f"Of {', '.join(PROBES)}.",
 )
 @click.option("--rounds", default=3, type=click.IntRange(1), help="How often a probe runs.")
 @click.option("--long-rounds", default=1, type=click.IntRange(1), help=f"The same for {_LONG}.")
@@ -48,17 +52,33 @@ def main(against: str | None, only: tuple[str, ...], scale: float, **options: An
     _build_ledgers(sides, only, Scale(scale))
     if options["prepare"]:
         return
-    comparison = Comparison(f"{time.strftime('%Y-%m-%d')}, {machine()}, {FORM}", against, scale)
+    names = schedule(only, options["rounds"], options["long_rounds"])
+    comparison = Comparison(circumstances(), against, scale)
+    compare([(name, PROBES[name]) for name in names], sides, comparison, options["file"])
+
+
+def circumstances() -> str:
+    """Returns the day, the machine and the form of the code."""
+    return f"{time.strftime('%Y-%m-%d')}, {machine()}, {FORM}"
+
+
+def compare(
+    probes: Sequence[tuple[str, Probe]],
+    sides: Sequence[Side],
+    comparison: Comparison,
+    file: Path | None,
+) -> None:
+    """Runs probes in their order, and prints the table. Raises at the end if any has failed."""
     failed = set()
     try:
-        for name in schedule(only, options["rounds"], options["long_rounds"]):
+        for name, probe in probes:
             try:
-                _measure(name, sides, comparison)
+                _measure(name, probe.turns, sides, comparison)
             except WorkerFailed as failure:  # the other probes are worth their time all the same
                 click.echo(f"{name}: {failure.message}", err=True)
                 failed.add(name)
-            if options["file"]:
-                comparison.save(options["file"])
+            if file:
+                comparison.save(file)
     finally:
         click.echo(comparison.table())
     if failed:
@@ -75,8 +95,8 @@ def schedule(names: Sequence[str], rounds: int, long_rounds: int) -> list[str]:
     ]
 
 
-def _measure(name: str, sides: Sequence[Side], comparison: Comparison) -> None:
-    started, count = time.monotonic(), PROBES[name].turns
+def _measure(name: str, count: int, sides: Sequence[Side], comparison: Comparison) -> None:
+    started = time.monotonic()
     number, runs = len(comparison.rounds.get(name, ())) // count + 1, []
     with ExitStack() as stack:
         workers = [

@@ -97,7 +97,8 @@ def _live(
     return lambda folder, scale: asyncio.run(function(folder, scale))
 
 
-def _prefixed(prefix: object, figures: Named) -> Named:
+def prefixed(prefix: object, figures: Named) -> Named:
+    """Returns figures with a prefix before each name."""
     return {f"{prefix}.{name}": value for name, value in figures.items()}
 
 
@@ -204,7 +205,7 @@ async def _ageing(folder: Path, scale: Scale) -> Named:
     for age, updates in _ON_AGED_LEDGER.items():
         aged = await run(f"aged-{age}", age, updates)
         after = await run(f"new-{age}", 0, _ON_NEW_LEDGER)
-        figures |= _prefixed(age, _relative(aged, before, after))
+        figures |= prefixed(age, _relative(aged, before, after))
         before = after
     return figures
 
@@ -224,7 +225,7 @@ async def _reads(folder: Path, scale: Scale) -> Named:
         for in_flight in (1, 16):
             load = Load(in_flight, scale.seconds(_READ_SECONDS))
             for kind, run in (await readers.gets(load, warm_up)).items():
-                figures |= _prefixed(f"{kind}-{in_flight}", asdict(run))
+                figures |= prefixed(f"{kind}-{in_flight}", asdict(run))
     return figures
 
 

@@ -44,9 +44,12 @@ class Row:
     figure: str
     title: str
     goal: Goal | None = None
+    baseline: str = ""
+    """The commit's figure, if it is another one."""
 
 
-def _at_most(times: float) -> Goal:
+def at_most(times: float) -> Goal:
+    """Returns an upper bound on the ratio."""
     return Goal(times, is_upper=True)
 
 
@@ -54,16 +57,16 @@ _NO_SLOWER: Final = Goal(0.95)
 """Rates of the same program differ by that much."""
 
 ROWS: Final = (
-    Row("storage-aged", "leveldb_us", "LevelDB's CPU for an update at 300,000, µs", _at_most(0.35)),
-    Row("storage-aged", "storage_us", "the same with our Python, µs", _at_most(0.35)),
+    Row("storage-aged", "leveldb_us", "LevelDB's CPU for an update at 300,000, µs", at_most(0.35)),
+    Row("storage-aged", "storage_us", "the same with our Python, µs", at_most(0.35)),
     Row("storage-aged", "written_kb", "KB written for it", Goal(14, True, is_relative=False)),
-    Row("storage-large", "leveldb_us", "LevelDB's CPU at 100,000 twins, µs", _at_most(0.7)),
-    Row("storage-large", "storage_us", "the same with our Python, µs", _at_most(0.7)),
+    Row("storage-large", "leveldb_us", "LevelDB's CPU at 100,000 twins, µs", at_most(0.7)),
+    Row("storage-large", "storage_us", "the same with our Python, µs", at_most(0.7)),
     Row("storage-large", "written_kb", "KB written for it"),
-    Row("execution", "update_us", "CPU for executing a plain update, µs", _at_most(1.03)),
-    Row("stream-256", "leader_us", "leader's CPU for a streamed update, µs", _at_most(0.9)),
+    Row("execution", "update_us", "CPU for executing a plain update, µs", at_most(1.03)),
+    Row("stream-256", "leader_us", "leader's CPU for a streamed update, µs", at_most(0.9)),
     Row("stream-256", "nodes_us", "all nodes' CPU for a million updates, s"),
-    Row("stream-256", "resident_mb", "memory of the largest node, MB", _at_most(1.3)),
+    Row("stream-256", "resident_mb", "memory of the largest node, MB", at_most(1.3)),
     Row("ageing", "300000.share", "rate after 300,000 updates over a new ledger's"),
     Row("ageing", "300000.written_kb", "KB that the leader writes for an update then"),
     Row(
@@ -93,9 +96,9 @@ ROWS: Final = (
     Row("list", "rate", "proven `list` of 10,000 twins, twins a second", Goal(4)),
     Row("list", "node_us", "the node's CPU for one twin, µs"),
     Row("fifty-40", "rate", "updates a second in transactions of 50", Goal(1.5)),
-    Row("sdk-1", "p50_ms", "median of one write at a time, ms", _at_most(0.85)),
+    Row("sdk-1", "p50_ms", "median of one write at a time, ms", at_most(0.85)),
     Row("foreign", "p50_ms", "the same to a new path through another member's node, ms"),
-    Row("idle", "percent", "idle node, % of a core", _at_most(0.333)),
+    Row("idle", "percent", "idle node, % of a core", at_most(0.333)),
     Row("stream-256", "rate", "streamed updates a second", _NO_SLOWER),
     Row("groups-256", "rate", "the same, signed in groups", _NO_SLOWER),
     Row("watch-256", "rate", "the same, with 20 watchers", _NO_SLOWER),
@@ -122,19 +125,24 @@ class Comparison:
         against: The commit; None if the working tree was measured alone.
         scale: The factor for sizes and times.
         rounds: For each probe and each of its runs, the figures of every side.
+        rows: The rows of its table.
     """
 
     circumstances: str
     against: str | None
     scale: float
     rounds: dict[str, list[dict[str, dict[str, float]]]] = field(default_factory=dict)
+    rows: Sequence[Row] = ROWS
+
+    def values(self, probe: str, side: str, figure: str) -> list[float]:
+        """Returns a figure from each of a side's runs that has it."""
+        runs = (each.get(side, {}) for each in self.rounds.get(probe, ()))
+        return [each[figure] for each in runs if figure in each]
 
     def cells(self, row: Row) -> list[str]:
         """Returns the line of a row whose probe was measured."""
-        ours, theirs = (
-            [each[side][row.figure] for each in self.rounds[row.probe] if side in each]
-            for side in (TREE, self.against or "")
-        )
+        ours = self.values(row.probe, TREE, row.figure)
+        theirs = self.values(row.probe, self.against or "", row.baseline or row.figure)
         summary = max if row.figure.endswith("_mb") else mean
         figure = summary(ours)
         ratios = [our / their for our, their in zip(ours, theirs, strict=False) if their]
@@ -143,8 +151,8 @@ class Comparison:
         return [
             row.probe,
             row.title,
-            _number(summary(theirs)) if theirs else "",
-            _number(figure),
+            rounded(summary(theirs)) if theirs else "",
+            rounded(figure),
             "" if ratio is None else f"{ratio:.2f}",
             " to ".join(f"{each:.2f}" for each in quartiles),
             str(row.goal or ""),
@@ -153,27 +161,28 @@ class Comparison:
 
     def lines(self, probes: Sequence[str]) -> list[str]:
         """Returns the table's lines for these probes."""
-        return [f"| {' | '.join(self.cells(row))} |" for row in ROWS if row.probe in probes]
+        return [f"| {' | '.join(self.cells(row))} |" for row in self.rows if row.probe in probes]
 
     def table(self) -> str:
         """Returns the table of all that was measured, as Markdown."""
         scaled = f" Sizes and times are {self.scale:g} times those named, so no verdict counts."
         commit = self.against or "commit"
-        return "\n".join(
-            [
-                f"{self.circumstances}.{scaled * (self.scale != 1)}\n",
-                f"| probe | measure | {commit} | {TREE} | ratio | quartiles | goal | verdict |",
-                "|---|---|--:|--:|--:|--:|---|---|",
-                *self.lines(list(self.rounds)),
-            ]
-        )
+        lines = self.lines(list(self.rounds))
+        head = [
+            f"\n| probe | measure | {commit} | {TREE} | ratio | quartiles | goal | verdict |",
+            "|---|---|--:|--:|--:|--:|---|---|",
+        ]
+        title = f"{self.circumstances}.{scaled * (self.scale != 1)}"
+        return "\n".join([title, *head, *lines]) if lines else title
 
     def save(self, file: Path) -> None:
         """Writes every figure, and the table, as JSON."""
         content = asdict(self) | {"table": self.table().splitlines()}
+        del content["rows"]
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(json.dumps(content, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
 
 
-def _number(value: float) -> str:
+def rounded(value: float) -> str:
+    """Returns a figure for a table."""
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"  # noqa: PLR2004 - three digits

@@ -3,6 +3,7 @@
 import json
 import sys
 import tempfile
+from importlib import import_module
 from pathlib import Path
 
 import click
@@ -43,8 +44,9 @@ def build(twins: int, ages: tuple[int, ...]) -> None:
 @click.argument("scale", type=float)
 def probe(name: str, scale: float) -> None:
     """Answers with a probe's figures, and with the machine's speed just after it."""
+    probes = PROBES if name in PROBES else import_module("scripts.benchmark.plant.probes").PROBES
     with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
-        figures = PROBES[name].measure(Path(folder), Scale(scale))
+        figures = probes[name].measure(Path(folder), Scale(scale))
     click.echo(json.dumps(figures | {"signature_us": seconds_per_check() * 1e6}))
 
 

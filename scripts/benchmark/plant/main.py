@@ -1,0 +1,114 @@
+"""Runs the probes of a wide plant, and prints the tables of the manual and the comparison."""
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+from pathlib import Path
+from statistics import mean
+from typing import Final
+
+import click
+
+from scripts.benchmark.plant.probes import CASES, PROBES
+from scripts.benchmark.plant.shapes import AGES, SHAPES
+from scripts.benchmark.targets.main import chosen, circumstances, compare
+from scripts.benchmark.targets.rows import Comparison, Goal, Row, at_most, rounded
+from scripts.benchmark.targets.sides import TREE, Side
+
+_SENDERS: Final = {"batcher": "batcher", "mqtt": "MQTT", "outbox": "outbox, six at once"}
+_ROLES: Final = ("client", "node", "mirror")
+_BYTES: Final = {f"{role}_bytes": f"{role}, bytes" for role in _ROLES[1:]}
+_COSTS: Final = {f"{role}_us": f"{role}, µs" for role in _ROLES} | _BYTES
+_PEAKS: Final = {f"{role}_mb": f"{role}, MB" for role in _ROLES} | {"file_mb": "outbox's file, MB"}
+_YEAR_HOURS: Final = 365 * 24
+_WIDE: Final = "young.360.batcher."
+_SIX: Final = "young.360.outbox."
+
+_GOALS: Final = (
+    Row(
+        "goals", _WIDE + "mirror_bytes", "mirror's bytes for a wide sample", Goal(150, True, False)
+    ),
+    Row("goals", _WIDE + "node_bytes", "node's bytes for it"),
+    Row("goals", _WIDE + "node_us", "node's CPU for it, µs", at_most(0.65)),
+    Row("goals", _WIDE + "mirror_us", "mirror's CPU for it, µs", at_most(0.5)),
+    Row("goals", _WIDE + "client_us", "batcher's CPU for it, µs", at_most(0.5)),
+    Row("goals", _SIX + "client_us", "CPU of an outbox that waits for six readings, µs"),
+    Row("goals", _SIX + "node_us", "node's CPU through it, µs"),
+    Row(
+        "goals",
+        _SIX + "node_us",
+        "the same beside the commit's wide sample",
+        at_most(0.25),
+        _WIDE + "node_us",
+    ),
+    Row("goals", _WIDE + "node_mb", "node's peak memory, MB", at_most(1.2)),
+    Row("goals", _WIDE + "mirror_mb", "mirror's peak memory, MB", at_most(1.2)),
+)
+"""They were set against release 1.1.0."""
+_DETAILS: Final = tuple(
+    Row(case.shape, f"{age}.{case.hourly}.{kind}.{name}", f"{case.title}, {kind}, {age}: {title}")
+    for case in CASES
+    for kind, age, (name, title) in product(case.senders, AGES, (_COSTS | _PEAKS).items())
+)
+
+
+@click.command(context_settings={"show_default": True})
+@click.option("--against", metavar="COMMIT", help="Run this commit in turns with the working tree.")
+@click.option(
+    "--only",
+    type=lambda text: chosen(PROBES, text),
+    metavar="PROBE,...",
+    help=f"Of {', '.join(PROBES)}. By default the first with --against, and else the others.",
+)
+@click.option("--rounds", default=1, type=click.IntRange(1), help="How often a probe runs.")
+@click.option(
+    "--scale", default=1.0, type=click.FloatRange(0.0001, 2), help="Multiplies the twins."
+)
+@click.option("--json", "file", type=Path, metavar="FILE", help="Write results here as they come.")
+def main(
+    against: str | None, only: Sequence[str] | None, rounds: int, scale: float, file: Path | None
+) -> None:
+    """Measures what a sample costs with 10,000 series and with 50,000 meters."""
+    sides = [Side.of_commit(against), Side()] if against else [Side()]
+    names = only or [name for name in PROBES if (name == "goals") == bool(against)]
+    rows = _GOALS + _DETAILS if against else _GOALS
+    comparison = Comparison(circumstances(), against, scale, rows=rows)
+    try:
+        compare([(name, PROBES[name]) for name in names] * rounds, sides, comparison, file)
+    finally:
+        _print(["plant", "sender", "age", *_COSTS.values()], _lines(comparison, _COSTS))
+        _print(["plant", "sender", "age", *_PEAKS.values()], _lines(comparison, _PEAKS))
+        _print(["plant", "sender", "age", "each node, GB a year", "mirror"], _years(comparison))
+
+
+def _figure(comparison: Comparison, probe: str, name: str, factor: float = 1) -> str:
+    values = comparison.values(probe, TREE, name)
+    return rounded(mean(values) * factor) if values else ""
+
+
+def _lines(comparison: Comparison, columns: dict[str, str]) -> Iterator[list[str]]:
+    lines = [
+        (case.title, _SENDERS[kind], age, case.shape, f"{age}.{case.hourly}.{kind}")
+        for case in CASES
+        for kind, age in product(case.senders, AGES)
+    ]
+    for name, age in product(SHAPES, AGES):
+        title = f"{SHAPES[name].width:,} {name}"
+        lines.append((title, "PostgreSQL's COPY", age, "copy", f"{name}.{age}"))
+    for *labels, probe, prefix in lines:
+        yield [*labels, *(_figure(comparison, probe, f"{prefix}.{name}") for name in columns)]
+
+
+def _years(comparison: Comparison) -> Iterator[list[str]]:
+    for case in CASES:
+        billions = SHAPES[case.shape].width * case.hourly * _YEAR_HOURS / 1e9
+        for kind in case.senders:
+            names = (f"aged.{case.hourly}.{kind}.{name}" for name in _BYTES)
+            sizes = (_figure(comparison, case.shape, name, billions) for name in names)
+            yield [case.title, _SENDERS[kind], "aged", *sizes]
+
+
+def _print(titles: list[str], lines: Iterator[list[str]]) -> None:
+    """Prints the lines that have figures after their three labels."""
+    if measured := [f"| {' | '.join(cells)} |" for cells in lines if any(cells[3:])]:
+        rule = "|---|---|---|" + "--:|" * len(titles[3:])
+        click.echo("\n".join(["", f"| {' | '.join(titles)} |", rule, *measured]))

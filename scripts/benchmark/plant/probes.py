@@ -1,0 +1,80 @@
+"""The measurements of a wide plant. Each has a ledger of its own.
+
+A send has one reading of every series, or six through the waiting outbox. Its cost does not depend
+on the time since the previous one, except that the first of an hour adds that hour's totals. So a
+send within an hour and the first of an hour are measured, and the difference is shared among an
+hour's samples. A client's first send is not counted: it makes the series, or looks up the twins.
+
+A ledger is aged with one sample in each hour of each series. That gives the state its true size,
+while the blocks and the mirror's samples stay fewer than in a real plant.
+"""
+
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from scripts.benchmark.plant import postgres
+from scripts.benchmark.plant.shapes import AGES, SHAPES
+from scripts.benchmark.plant.site import Site
+from scripts.benchmark.targets.probes import Named, Probe, Scale, prefixed
+from scripts.benchmark.targets.turns import end_turn
+
+_GOAL_TURNS: Final = 3
+_READINGS: Final = {"mqtt": 1, "outbox": 6, "batcher": 1}
+"""How many readings of a series each client sends at once."""
+
+
+class Case(NamedTuple):
+    """A plant that is read so many times an hour, and the clients that are measured for it."""
+
+    title: str
+    shape: str
+    hourly: int
+    senders: tuple[str, ...] = ("batcher", "mqtt")
+
+
+CASES: Final = (
+    Case("10,000 series, every 10 s", "series", 360, ("batcher", "mqtt", "outbox")),
+    Case("10,000 series, every minute", "series", 60),
+    Case("50,000 meters, every 15 minutes", "meters", 4),
+)
+
+
+def _measure(cases: list[Case], ages: list[str], folder: Path, scale: Scale) -> Named:
+    """Takes a turn for each age, and returns the figures of the last."""
+    shape, figures = SHAPES[cases[0].shape].scaled(scale.factor), Named()
+    senders = [kind for kind in _READINGS if any(kind in case.senders for case in cases)]
+    with ExitStack() as stack:
+        site = Site(stack, folder, shape)
+        for kind in senders[::-1]:
+            site.send(kind, site.next_times())
+        for age in ages:
+            if figures:
+                end_turn(figures, [*site.servers.values()])
+            site.age_to(shape.young_hours * AGES[age])
+            figures = prefixed(age, _figures(site, cases, senders))
+    return figures
+
+
+def _figures(site: Site, cases: list[Case], senders: list[str]) -> Named:
+    within = {kind: site.cost(kind, site.next_times(_READINGS[kind])) for kind in senders}
+    first = site.cost("batcher", site.next_hour())
+    hour = {name: first[name] - within["batcher"][name] for name in first}
+    figures = prefixed("hour", hour)
+    for case in cases:
+        for kind in case.senders:
+            sample = {name: within[kind][name] + hour[name] / case.hourly for name in hour}
+            figures |= prefixed(f"{case.hourly}.{kind}", sample | site.peaks(kind))
+    return figures
+
+
+def _probe(cases: list[Case], ages: list[str]) -> Probe:
+    return Probe(partial(_measure, cases, ages), turns=len(ages))
+
+
+PROBES: Final = {
+    "goals": _probe([CASES[0]._replace(senders=("batcher", "outbox"))], ["young"] * _GOAL_TURNS),
+    **{name: _probe([it for it in CASES if it.shape == name], [*AGES]) for name in SHAPES},
+    "copy": Probe(postgres.measure),
+}
