@@ -358,6 +358,9 @@ def test_a_mirror_replays_the_releases_blocks_and_proves_what_the_nodes_have_pru
     statement = user.run(f"verify {kind}.early --chain-id {site.layout.chain_id.hex()}")
     assert "12.5" in statement
     assert f"block {height}" in statement
+    code, (compacted,) = user.ask(f"mirror compact {options}")
+    assert (code, compacted["differing_blocks"]) == (0, 0)
+    assert compacted["rows"] or not site.has_protocol_2  # 1.0.0 stored no versions
     code, (report,) = user.ask(f"mirror check {options}")
     assert (code, report["findings"]) == (0, [])
 
