@@ -5,6 +5,7 @@ import queue
 import threading
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import grpc
 import pytest
@@ -184,3 +185,19 @@ async def test_a_claim_on_a_stream_is_verified(proxy):
         with pytest.raises(LedgerError) as error:
             await ledger.twins.get("pump")
         assert error.value.code.startswith("PROOF_")
+
+
+@looped
+async def test_the_wait_for_the_own_key_makes_no_stream_late(monkeypatch):
+    monkeypatch.setattr(read_stream.ReadStream, "_is_rapid", lambda _: True)
+    loop, request = asyncio.get_running_loop(), GetTwinRequest(twin_id="pump")
+
+    async def echo():
+        await asyncio.sleep(0)
+        return await asyncio.sleep(0, request)
+
+    def sign_slowly():
+        monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + 120)
+        return Mock(write=AsyncMock(), read=echo)
+
+    assert await read_stream.ReadStream("node").read(request, 60, Mock(), sign_slowly) == request

@@ -49,15 +49,18 @@ class ReadStream(Generic[Request, Answer]):
         streaming: Callable[..., Any],
     ) -> Answer:
         """Returns or raises what the stub's method `unary` does; `streaming` is its stream."""
-        answer, ends_at = None, time.monotonic() + seconds
+        answer = None
         if not self._is_busy and self._is_rapid():
+            call = self._call or streaming()  # as in any call, signing its token is not timed
+            ends_at = time.monotonic() + seconds
             try:
                 async with asyncio.timeout(seconds):
-                    answer = await self._streamed(request, streaming)
+                    answer = await self._streamed(request, call)
             except TimeoutError:
                 raise deadline_exceeded(self._address) from None
+            seconds = max(0.0, ends_at - time.monotonic())
         if answer is None:
-            answer = await unary(request, timeout=max(0.0, ends_at - time.monotonic()))
+            answer = await unary(request, timeout=seconds)
         self._answered_at.append(time.monotonic())
         return answer
 
@@ -74,11 +77,12 @@ class ReadStream(Generic[Request, Answer]):
         now, times = time.monotonic(), self._answered_at
         return len(times) == RAPID_READS and self._single_until <= now < times[0] + RAPID_SECONDS
 
-    async def _streamed(self, request: Request, streaming: Callable[..., Any]) -> Answer | None:
+    async def _streamed(
+        self, request: Request, call: "grpc.aio.StreamStreamCall[Request, Answer]"
+    ) -> Answer | None:
         """Returns the stream's answer, or closes it: a late answer must not reach the next read."""
         is_first, answer = self._call is None, None
-        call = self._call = self._call or streaming()
-        self._is_busy = True
+        self._call, self._is_busy = call, True
         try:
             if is_first:
                 self._close_when_idle()
