@@ -176,7 +176,7 @@ class Batcher:
         self._added += count
         if self._has_room():
             return self._stopped is not None or self._recorder.has_rejections
-        if self._full_since is None:
+        if self._full_since is None and self._settled < self._taken:  # a send is under way
             self._full_since = time.monotonic()
         self._send_by(-math.inf)
         return True
@@ -237,7 +237,7 @@ class Batcher:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(seconds, HOUR_US / 1e6)):
                         await self._wake_sender.wait()
-            if self._full_since is not None:
+            if not self._has_room():
                 self._note_full()
             self._recorder.enqueue(self._buffer)
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf
@@ -249,6 +249,7 @@ class Batcher:
             self._wake_callers.set()
 
     def _note_end(self, task: asyncio.Task[None]) -> None:
+        self._slowed_seconds, self._full_since = self.slowed_seconds, None
         error = None if task.cancelled() else task.exception()
         if error is None:
             self._stopped = LedgerError(Code.BAD_REQUEST, "the batcher's last flush was cancelled")

@@ -251,3 +251,13 @@ async def test_it_says_how_long_it_has_slowed_its_callers(
         assert batcher.waiting == 2
     assert "faster than the ledger takes them" in caplog.text
     assert chain.recorded() == counting(4)
+
+
+@looped
+@pytest.mark.usefixtures("chain")
+async def test_a_busy_program_is_not_blamed_on_the_ledger(node: FakeNode, clock: Clock) -> None:
+    async with connected(node) as ledger, ledger.twins.batcher(max_samples=2) as batcher:
+        await asyncio.sleep(0)
+        asyncio.get_running_loop().call_soon(clock.put_forward, 30)
+        await batcher.record("pump-7", {"flow": counting(2)})
+        assert batcher.slowed_seconds == 0
