@@ -82,6 +82,7 @@ class Delivery(Courier):
         on_disk: OnDisk,
         problems: Problems,
         one_by_one: bool,
+        max_age_seconds: float,
         is_untyped: Callable[[Row], bool],
     ) -> None:
         super().__init__(None)
@@ -90,7 +91,7 @@ class Delivery(Courier):
         self._problems = problems
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
-        self._backlog = Backlog(store, self._turns, one_by_one)
+        self._backlog = Backlog(store, self._turns, one_by_one, max_age_seconds)
         self._is_untyped, self._screening = is_untyped, Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._is_searching = False
@@ -142,11 +143,13 @@ class Delivery(Courier):
             await self._send_group(ledger, group, unless_late=unless_late)
             for subject in by_subject(group.rows).keys() - self._turns.rejected:
                 self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
-        if sum(len(group.rows) for group in groups) == len(rows):
+        is_whole = sum(len(group.rows) for group in groups) == len(rows)
+        if is_whole and not absent:
             return is_backlog
         untried = {row.twin for row in rows} - {row.twin for it in groups for row in it.rows}
-        self._backlog.put_back(untried, is_flood=had_rejections and bool(self._turns.rejected))
-        return True
+        is_flood = had_rejections and bool(absent or self._turns.rejected)
+        self._backlog.put_back(untried, is_flood=is_flood)
+        return is_backlog or not is_whole
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
         limits = self._writer.session.limits

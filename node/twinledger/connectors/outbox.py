@@ -146,7 +146,12 @@ class Outbox:
             self._marks = await self._on_disk(self._store.marks)
             await self._make_all_due()
             self._delivery = Delivery(
-                self._store, self._on_disk, self.problems, self._one_by_one, self._is_untyped
+                self._store,
+                self._on_disk,
+                self.problems,
+                self._one_by_one,
+                self._max_age_seconds,
+                self._is_untyped,
             )
             self._stopped = None
             with consenting(self._is_public):
@@ -312,7 +317,7 @@ class Outbox:
             self._is_hurried = False
             has_more = await self._delivery.send_round(ledger, self._due_id)
             self.problems.resolve(LEDGER)
-            if not has_more:
+            if not (has_more and self._store.status.waiting):
                 self.problems.resolve(_BACKLOG)
             elif time.monotonic() - begun_at > max(_BEHIND_SECONDS, self._max_age_seconds):
                 detail = f"more have come than it takes, and {self._store.status.waiting:,} wait"

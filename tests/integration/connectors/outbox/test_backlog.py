@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.nodes.device_plant import START_US, flow, values
 from twinledger.client import Code
-from twinledger.connectors import Kind, Reading, backlog, turns
+from twinledger.connectors import Kind, Reading, backlog, screening, turns
 from twinledger.connectors import outbox as outbox_module
 
 
@@ -70,5 +70,40 @@ def test_an_outbox_that_is_behind_says_so_until_it_has_caught_up(plant, tmp_path
                 await box._progress.wait()
         reports = [(each.code, each.ended) for each in plant.problems]
         assert reports == [(Code.READINGS_DELAYED, False), (Code.READINGS_DELAYED, True)]
+
+    asyncio.run(run())
+
+
+def test_an_outbox_that_has_just_sent_its_last_reading_is_not_behind(plant, tmp_path, monkeypatch):
+    monkeypatch.setattr(outbox_module, "_BEHIND_SECONDS", 0)
+
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path, max_age_seconds=0) as box:
+            await box.put(flow(await plant.new_twin(ledger), range(14)))
+            await box.flush()
+        assert not plant.problems
+
+    asyncio.run(run())
+
+
+def test_a_known_series_does_not_wait_for_a_line_of_invented_twins(plant, tmp_path, monkeypatch):
+    monkeypatch.setattr(screening.Screening, "is_spent", True)
+
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path, max_age_seconds=0) as box:
+            known, store, recorded = await plant.new_twin(ledger), box._store, []
+            await box.put(flow(known, [0]))
+            await box.flush()
+
+            def reject(rows, error, reject=store.reject):
+                store.add([each.row() for each in flow(known, [1])], {})  # later it is a repeat
+                box._due_at = 0.0
+                recorded.append(store.status.recorded)
+                reject(rows, error)
+
+            monkeypatch.setattr(store, "reject", reject)
+            await box.put(Reading(f"pump-y{n}", "flow", START_US, 1) for n in range(45))
+            await box.flush()
+            assert recorded[-1] == 2
 
     asyncio.run(run())
