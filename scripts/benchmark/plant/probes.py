@@ -5,13 +5,18 @@ on the time since the previous one, except that the first of an hour adds that h
 send within an hour and the first of an hour are measured, and the difference is shared among an
 hour's samples. A client's first send is not counted: it makes the series, or looks up the twins.
 
+The mirror makes a checkpoint after several sends, so the batcher is measured from one to the next.
+The other clients send once, directly after one, and get the batcher's share of it for that send.
+
 A ledger is aged with one sample in each hour of each series. That gives the state its true size,
 while the blocks and the mirror's samples stay fewer than in a real plant.
 """
 
 from contextlib import ExitStack
 from functools import partial
+from itertools import islice
 from pathlib import Path
+from statistics import fmean
 from typing import Final, NamedTuple
 
 from scripts.benchmark.plant import postgres
@@ -20,7 +25,7 @@ from scripts.benchmark.plant.site import Site
 from scripts.benchmark.targets.probes import Named, Probe, Scale, prefixed
 from scripts.benchmark.targets.turns import end_turn
 
-_GOAL_TURNS: Final = 3
+_GOAL_TURNS: Final = 2
 _READINGS: Final = {"mqtt": 1, "outbox": 6, "batcher": 1}
 """How many readings of a series each client sends at once."""
 
@@ -58,9 +63,20 @@ def _measure(cases: list[Case], ages: list[str], folder: Path, scale: Scale) -> 
 
 
 def _figures(site: Site, cases: list[Case], senders: list[str]) -> Named:
-    within = {kind: site.cost(kind, site.next_times(_READINGS[kind])) for kind in senders}
-    first = site.cost("batcher", site.next_hour())
-    hour = {name: first[name] - within["batcher"][name] for name in first}
+    site.send("batcher", site.next_times())
+    while not site.is_at_checkpoint():
+        site.send("batcher", site.next_times())
+    sends = site.to_checkpoint(site.next_times())
+    early, late = site.cost("batcher", islice(sends, 2)), site.cost("batcher", sends)
+    counts = early.pop("readings"), late.pop("readings")
+    mean = {name: fmean((early[name], late[name]), counts) for name in early}
+    first = site.cost("batcher", site.to_checkpoint(site.next_hour()))
+    hour = {name: (first[name] - mean[name]) * first["readings"] for name in mean}
+    within = {"batcher": mean}
+    for kind in (each for each in senders if each not in within):
+        within[kind] = site.cost(kind, [site.next_times(_READINGS[kind])])
+        for name in ("mirror_us", "mirror_bytes"):
+            within[kind][name] += (mean[name] - early[name]) / _READINGS[kind]
     figures = prefixed("hour", hour)
     for case in cases:
         for kind in case.senders:

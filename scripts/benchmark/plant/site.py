@@ -1,6 +1,7 @@
 """One node, its mirror on SQLite and a plant's clients, and what a send costs each of them."""
 
 import asyncio
+import itertools
 import json
 import os
 import shutil
@@ -10,7 +11,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from itertools import islice
@@ -34,6 +35,9 @@ from twinledger.devnet.creation import HOST, create
 _PATIENCE_SECONDS: Final = 1_200
 _AT_ONCE: Final = 500
 _STEP_SECONDS: Final = 10
+_PLAIN_SENDS: Final = 3
+_FULL_EFFORT: Final = 10
+"""With less effort for a series, the distance of checkpoints has not adapted to the plant yet."""
 
 
 class _Sizes(NamedTuple):
@@ -65,7 +69,7 @@ class Site:
         self._stack, self._folder, self._shape = stack, folder, shape
         self._devnet = devnet = Devnet(create(folder / "ledger", 1, name="benchmark"))
         self._senders: dict[str, subprocess.Popen[bytes]] = {}
-        self._second = self._sample_count = self._port = 0
+        self._second = self._sample_count = self._port = self._sent_from = 0
         self._sizes: _Sizes | None = None
         """The lasting bytes, if nothing was sent since they were read."""
         stack.callback(devnet.down)
@@ -101,7 +105,7 @@ class Site:
     def send(self, kind: str, seconds: Sequence[int]) -> None:
         """Sends a reading of each series for some times, and waits until the mirror has them."""
         sender, count = self._sender(kind), len(seconds) * self._shape.width
-        started = time.monotonic()
+        started, self._sent_from = time.monotonic(), asyncio.run(self._height())
         if kind == "mqtt":
             self._publish(seconds, count)
         else:
@@ -115,20 +119,48 @@ class Site:
         )
         click.echo(f"{kind}, {count:,} samples: {time.monotonic() - started:.1f} s", err=True)
 
-    def cost(self, kind: str, seconds: Sequence[int]) -> dict[str, float]:
-        """Sends, and returns the processor time and the lasting bytes of one sample."""
+    def to_checkpoint(self, first: Sequence[int]) -> Iterator[Sequence[int]]:
+        """Yields the times of single sends until the mirror has made a checkpoint.
+
+        Release 1.1.0 makes none, and gets three sends.
+        """
+        yield first
+        for sends in itertools.count(1):
+            if self.is_at_checkpoint() and (self._checkpoints() or sends >= _PLAIN_SENDS):
+                return
+            yield self.next_times()
+
+    def is_at_checkpoint(self) -> bool:
+        """Returns whether the last send led to a checkpoint of all series, or none are made."""
+        wanted = self._shape.width * _FULL_EFFORT
+        return all(at > self._sent_from and limit >= wanted for at, limit in self._checkpoints())
+
+    def _checkpoints(self) -> list[Any]:
+        """Returns the last one, if the mirror makes them."""
+        table = self._ask_mirror("SELECT 1 FROM sqlite_master WHERE name = 'version_checkpoints'")
+        query = "SELECT height, effort_max FROM version_checkpoints ORDER BY height DESC LIMIT 1"
+        return table and self._ask_mirror(query)
+
+    def cost(self, kind: str, sends: Iterable[Sequence[int]]) -> dict[str, float]:
+        """Sends, and returns the processor time and the lasting bytes of one sample.
+
+        It also returns the number of ``readings`` of a series.
+        """
         pids = self.servers | {"client": self._sender(kind).pid}
 
         def times() -> dict[str, float]:
             return {f"{role}_us": cpu_seconds(pid) * 1e6 for role, pid in pids.items()}
 
         sizes, before = self._lasting_bytes(), times()
-        self.send(kind, seconds)
+        readings = 0
+        for seconds in sends:
+            self.send(kind, seconds)
+            readings += len(seconds)
         used = {name: now - before[name] for name, now in times().items()}
         used |= self._lasting_bytes().since(sizes)
         if (count := self._ask_mirror("SELECT count(*) FROM samples")[0][0]) != self._sample_count:
             raise click.ClickException(f"the mirror has {count} of {self._sample_count} samples")
-        return {it: used[it] / len(seconds) / self._shape.width for it in used}
+        return {it: used[it] / readings / self._shape.width for it in used} | {"readings": readings}
 
     def peaks(self, kind: str) -> dict[str, float]:
         """Returns the most memory that each process has had, and the size of the client's files."""

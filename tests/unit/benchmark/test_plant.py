@@ -7,11 +7,12 @@ from scripts.benchmark.targets.rows import Comparison, Row
 from scripts.benchmark.targets.sides import TREE
 
 
-def test_the_cost_of_a_new_hour_is_shared_among_its_samples():
-    sends = [{"node_us": each} for each in (500, 300, 420)]
-    site = Mock(cost=Mock(side_effect=sends), peaks=lambda _: {})
+def test_new_hours_and_checkpoints_are_shared_among_their_samples():
+    sends = ((100, 2), (145, 4), (190, 2), (200, 1))  # early, late, with a new hour, by MQTT
+    costs = [{"mirror_us": 0, "mirror_bytes": size, "readings": count} for size, count in sends]
+    site = Mock(cost=Mock(side_effect=costs), peaks=lambda _: {}, to_checkpoint=lambda _: [])
     figures = probes._figures(site, [*probes.CASES[1:]], ["mqtt", "batcher"])
-    assert (figures["60.batcher.node_us"], figures["4.mqtt.node_us"]) == (302, 530)
+    assert (figures["60.batcher.mirror_bytes"], figures["4.mqtt.mirror_bytes"]) == (132, 260)
 
 
 def test_a_row_may_be_compared_with_another_figure_of_the_commit():

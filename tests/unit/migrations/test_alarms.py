@@ -3,10 +3,10 @@
 import pytest
 
 from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import opened
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
-from tests.unit.migrations.earlier_mirror import ask, downgrade
 from twinledger.client import operations as op
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.migrations import v9

@@ -11,9 +11,9 @@ from tempfile import TemporaryDirectory
 import psycopg
 import pytest
 
+from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.story import execute, opened, refused, story
 from tests.support.servers.postgres import PASSWORD, postgres  # noqa: F401 - a fixture
-from tests.unit.migrations.earlier_mirror import ask, downgrade
 from tests.unit.migrations.next_versions import (
     NOTE,
     NOTES,

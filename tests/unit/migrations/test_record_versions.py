@@ -3,9 +3,9 @@
 import psycopg
 import pytest
 
+from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.story import execute, opened, refused, story, without_writes
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
-from tests.unit.migrations.earlier_mirror import ask, downgrade
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions.lookups import gaps

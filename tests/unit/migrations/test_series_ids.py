@@ -10,9 +10,9 @@ from contextlib import closing
 import psycopg
 import pytest
 
+from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.story import execute, opened, refused, story
 from tests.support.servers.postgres import PASSWORD, database_url, postgres  # noqa: F401 - fixtures
-from tests.unit.migrations.earlier_mirror import ask, downgrade
 from twinledger.devnet.process import child_environment
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check

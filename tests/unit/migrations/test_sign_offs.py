@@ -4,11 +4,11 @@ from contextlib import closing
 
 import pytest
 
+from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import execute
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from tests.support.twins.build import model
-from tests.unit.migrations.earlier_mirror import ask, downgrade
 from twinledger.client import operations as op
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database

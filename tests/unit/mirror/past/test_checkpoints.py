@@ -11,13 +11,13 @@ from tests.support.execution.protocol_2 import approving, asked, correcting, upg
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.ledger.wire import batch, create, migrate, record, set_, update
 from tests.support.mirror.archived import archived
+from tests.support.mirror.earlier import downgrade
 from tests.support.mirror.mirrored import certified
 from tests.support.mirror.story import execute, refused, rows
 from tests.support.proofs.files import Ledger
 from tests.support.proofs.stories import traffic
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from tests.support.twins import build
-from tests.unit.migrations.earlier_mirror import downgrade
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
