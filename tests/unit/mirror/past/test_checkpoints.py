@@ -245,6 +245,7 @@ def test_a_damaged_tree_only_slows_a_proof_until_it_is_replaced(url, caplog, sta
             for each in (
                 "UPDATE version_summaries SET roots = randomblob(length(roots)) WHERE height = 15",
                 "DELETE FROM version_summaries WHERE height = 15",
+                "UPDATE version_summaries SET keys = x'' WHERE height = 15",
                 """UPDATE version_checkpoints SET passing = substr(passing, 1, 300)
                 WHERE height = (SELECT min(height) FROM version_checkpoints WHERE height > 12)""",
             )
@@ -260,3 +261,26 @@ def test_a_check_finds_what_spoils_derived_versions_and_a_replay_mends_it(url, c
         assert (len(mending.replaced), mending.removed, mending.kept) == (1, (), ())
         mirror.writer.replace_trees(no_progress)
         compare(mirror, caplog)
+
+
+def test_new_trees_keep_the_totals_of_a_checkpoint_that_follows_a_damaged_one(url, caplog):
+    query = "SELECT height, passing FROM version_checkpoints WHERE height > 12 ORDER BY height"
+    with archived(url, plant()) as mirror:
+        follow(mirror)
+        (damaged, _), (following, _), *_ = rows(mirror.database, query)
+        execute(url, f"UPDATE version_checkpoints SET passing = x'00' WHERE height = {damaged}")
+        stored = rows(mirror.database, query)
+        mirror.writer.replace_trees(no_progress)
+        assert rows(mirror.database, query) == stored
+        caplog.clear()
+        compare(mirror, caplog, range(following, following + 3))
+
+
+def test_large_samples_bring_the_next_checkpoint_nearer(url):
+    ledger = Ledger()
+    ledger.submit(create("probe"))
+    assert ledger.submit(record("probe", batch("log", [1] * 50, ["x" * 1000] * 50))).committed
+    with archived(url, ledger) as mirror:
+        follow(mirror)
+        ((last,),) = rows(mirror.database, "SELECT max(height) FROM version_checkpoints")
+        assert last == ledger.size - 1

@@ -24,6 +24,7 @@ from twinledger.ledger.trees.state_tree_page import (
     PageKey,
     page_hash,
     page_key,
+    path_of,
 )
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.connecting import streamed
@@ -33,7 +34,7 @@ from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
 from twinledger.mirror.database.versions.passing import Passing, last_passing
-from twinledger.mirror.database.versions.summaries import summaries
+from twinledger.mirror.database.versions.summaries import summaries, unpack_keys
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import TWINS
 from twinledger.twins.state_kinds import leaf_position, twin_leaf
@@ -85,7 +86,10 @@ def _first_unsound(
         for height in covered:
             keys = set[bytes]()
             if summary is not None and summary.height == height:
-                keys, summary = set(derived.add_block(summary)), next(later, None)
+                keys = set(derived.add_block(summary))
+                if _has_other_rows(scratch, height, [*keys, *unpack_keys(summary.keys)]):
+                    return height
+                summary = next(later, None)
             derived.reach(height)
             passing = [(key, derived.value(key)) for key in keys if key in derived.written]
             if not trees.reach(height, passing, _state_root(connection, height)):
@@ -97,6 +101,14 @@ def _first_unsound(
                 derived = packed
         return None
     return height
+
+
+def _has_other_rows(scratch: sqlite3.Connection, height: int, keys: Iterable[bytes]) -> bool:
+    """Returns whether a height changes more of the state tree, which a stored tree would miss."""
+    query = "SELECT path FROM versions WHERE height = ? AND tree = ''"
+    with typed_errors(SCRATCH_NAME):
+        paths = {path for (path,) in scratch.execute(query, (height,))}
+    return bool(paths and paths.difference(map(path_of, keys)))
 
 
 def _first_difference(derived: Derivation, packed: Derivation) -> int | None:

@@ -122,19 +122,22 @@ def all_tree_keys(connection: Connection) -> Iterator[bytes]:
 def store_checkpoint(connection: Connection, height: int, *, is_present: bool = False) -> Effort:
     """Makes a covered height a checkpoint. `is_present` says that `records` has its state."""
     covered = next(each for each in lookups.covered_ranges(connection) if height in each)
-    start, packed = last_passing(connection, covered, height - 1), b""
-    written, current = dict[bytes, int](), set[bytes]()
+    start, packed = last_passing(connection, covered, height), b""
+    written, current, base, tree = dict[bytes, int](), set[bytes](), None, None
     with _tolerating_damage():
-        written = _last_writes(connection, start, height)
-        if (own := last_passing(connection, covered, height)).height == height:
-            current, packed = set(own.heights()), own.packed  # only its tree is missing
+        if start.height == height:  # only its tree is missing
+            packed = start.packed  # first, so that no damage makes it lose them
+            current = set(start.heights())
+            earlier = last_passing(connection, covered, height - 1)
+            written = _last_writes(connection, earlier, height)
         else:
+            written = _last_writes(connection, start, height)
             current = _still_changing(written, start.height)
             versions = _Versions(connection, covered, height, written, is_present=is_present)
             versions.store(written.keys() - current)
             packed = pack_passing(map(versions.read, lookups.pages_of(sorted(current))))
+        base = base_of(connection, covered, height - 1)  # of no use unless `written` is whole
     limit = EFFORT_OF_A_SERIES * sum(key.startswith(TELEMETRY) for key in current)
-    base, tree = base_of(connection, covered, height - 1), None
     if base is not None and _are_summarized(connection, height - 1, height):
         with suppress_codes(Code.DATA_DAMAGED), connection.begin_nested():  # then it begins anew
             each_block = summaries(connection, range(base.height + 1, height + 1))

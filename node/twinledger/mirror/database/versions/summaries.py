@@ -31,10 +31,14 @@ _CHANGING_SERIES: Final = frozenset(
 LEAF_EFFORT: Final = 8
 _TRANSACTION_EFFORT: Final = 3
 _SAMPLES_IN_ONE_EFFORT: Final = 8
+_BYTES_IN_ONE_EFFORT: Final = 100
+"""Samples that are lists, objects or long texts cost by their size."""
 _HASH_SIZE: Final = len(ZERO_HASH)
 _HOUR_MARK: Final = slice(-len("T18"), -len("18"))
 _UPDATES: Final = "SELECT twin_id, kind, authors, approval FROM updates WHERE height = ?"
-_COUNTS: Final = "SELECT transactions, updates, samples FROM blocks WHERE height = ?"
+_COUNTS: Final = """SELECT transactions, updates, samples,
+    (SELECT coalesce(sum(length(signed)), 0) FROM transactions t WHERE t.height = blocks.height)
+    FROM blocks WHERE height = ?"""
 _SUMMARIES: Final = f"""SELECT height, keys, twins, roots FROM version_summaries
     WHERE height >= ? AND height < ? ORDER BY height LIMIT {PAGE_KEYS}"""  # noqa: S608
 
@@ -97,14 +101,14 @@ def divide(connection: Connection, height: int, writes: Writes) -> Division:
             kept[key] = raw
         elif key[_HOUR_MARK] == b"T" and key.startswith(TOTALS):
             hours.append(key)
-    ((transactions, updates, samples),) = query_rows(connection, _COUNTS, (height,))
+    ((transactions, updates, samples, size),) = query_rows(connection, _COUNTS, (height,))
     summary, _, effort, _ = undivided(height, kept)
     new_hours, new_series = _count_new(hours, writes)
     effort += len(hours) + updates + samples // _SAMPLES_IN_ONE_EFFORT
     effort += _TRANSACTION_EFFORT * transactions + LEAF_EFFORT * new_hours
     in_order = b"".join([roots[twin_id] for twin_id in sorted(roots)])
     summary = summary._replace(twins=pack_keys(roots), roots=in_order)
-    return Division(summary, kept, effort, new_series)
+    return Division(summary, kept, max(effort, size // _BYTES_IN_ONE_EFFORT), new_series)
 
 
 def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[bytes, bytes]:
