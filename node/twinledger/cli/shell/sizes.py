@@ -38,4 +38,4 @@ def growth_fields(growth: Growth | None, *, sees_disk: bool = True) -> Iterator[
 def _days_text(days: float | None) -> str:
     if days is None or days > _DAYS_MAX:
         return "not within ten years at this rate"
-    return f"in {days:,.1f} days at this rate"
+    return f"in {days:,.1f} days, counting all that fills the disk"
