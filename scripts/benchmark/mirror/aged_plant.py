@@ -71,7 +71,7 @@ def measure(setting: Setting) -> Iterator[Figure]:
             for part in batches(range(hours, age), _HOURS_IN_A_SEND):
                 send([hour * HOUR_US for hour in part])
             minutes_us, hours = count(age * HOUR_US, _MINUTE_US), age
-            for _ in range(4):  # until the checkpoints have the distance of this load
+            for _ in range(2):  # until the checkpoints have the distance of this load
                 send_to_checkpoint(minutes_us)
             first, before = _checkpoint(database), sum(table_bytes(database).values())
             samples = send_to_checkpoint(minutes_us) * width

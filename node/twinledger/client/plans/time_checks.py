@@ -44,6 +44,7 @@ THOROUGH_READS: Final = 16
 """Until a connection has read so many twins, it is taken for a person's and not for a stream: a
 time is then old after a second, and no earlier read is trusted."""
 _FRESH_US: Final = 60 * SECOND_US
+_COLLECTING_US_MAX: Final = 3_660 * SECOND_US
 _TRUST_SECONDS: Final = 60.0
 """How long after a read a stream assumes that nobody else writes the same part."""
 
@@ -127,8 +128,9 @@ class TimeChecks:
         age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
         if self._read_count < THOROUGH_READS:
             return is_behind or age_us > SECOND_US
-        # Samples that were collected since the previous write are live, however long that took.
-        is_live = times_us[-1] > (known.written_us or now_us) - _FRESH_US and known.latest_us >= 0
+        # Samples that were collected since the previous write are live, for up to an hour.
+        since_us = known.written_us if known.written_us > now_us - _COLLECTING_US_MAX else now_us
+        is_live = times_us[-1] > since_us - _FRESH_US and known.latest_us >= 0
         is_trusted = is_live or time.monotonic() - known.read_at < _TRUST_SECONDS
         return age_us > _FRESH_US and (is_behind or not is_trusted)
 

@@ -3,6 +3,7 @@
 import time
 from collections.abc import AsyncIterator, Callable, Collection
 from dataclasses import dataclass
+from functools import cache
 from importlib.metadata import version
 from typing import ClassVar, Final
 
@@ -89,7 +90,7 @@ class OperatorService:
             peers=self._peers(),
             disk_free_bytes=self.monitors.disk.free,
             uptime_us=int((time.monotonic() - self.started_s) * 1_000_000),
-            version=version("twinledger"),
+            version=_release(),
             warnings=self._warnings(header.time_us),
             certificates=self._certificates(),
             shut_out=self.monitors.shutting_out.members,
@@ -243,3 +244,8 @@ class OperatorService:
         if left:
             warnings.append(f"Not on the ledger any more, but still ordering: {', '.join(left)}.")
         return warnings
+
+
+@cache
+def _release() -> str:
+    return version("twinledger")  # it searches the installed packages

@@ -41,6 +41,8 @@ both = pytest.mark.parametrize(
 @pytest.fixture(autouse=True)
 def _small_limits(monkeypatch):
     monkeypatch.setattr(checkpoints, "SETTLED_KEYS_MIN", 3)
+    monkeypatch.setattr(checkpoints, "PENDING_KEYS_MIN", 3)
+    monkeypatch.setattr(buckets, "_ROWS_AT_ONCE", 3)
     monkeypatch.setattr(checkpoints, "EFFORT_MAX", 200)
     monkeypatch.setattr(passing, "_STEP_BYTES", 100)
     monkeypatch.setattr(buckets, "_LEVELS", 1)

@@ -36,6 +36,7 @@ _LEVELS: Final = 10
 """The stored tree begins at this depth, so a change here needs a migration."""
 _BUCKETS_IN_A_STEP: Final = 16
 _CHANGES_AT_ONCE: Final = 50_000
+_ROWS_AT_ONCE: Final = 2_000
 _DELETED: Final = bytes(32)
 """The hashes of a change that deletes a leaf."""
 _TABLES: Final = """
@@ -96,9 +97,13 @@ class Buckets:
 
     def store(self, stored: StoredTree | None, changes: Iterable[Change], height: int) -> None:
         """Stores the pages that some changes give the stored tree of a later height."""
+        rows: list[schema.Values] = []
         for node in sorted(self._distribute(iter(changes))):
-            subtree = self._subtree(stored, node, _by_path(self._distributed(node)))
-            bulk.insert(self._connection, schema.tree_pages, sorted(subtree.rows(height)))
+            rows += self._subtree(stored, node, _by_path(self._distributed(node))).rows(height)
+            if len(rows) >= _ROWS_AT_ONCE:
+                bulk.insert(self._connection, schema.tree_pages, sorted(rows))
+                rows.clear()
+        bulk.insert(self._connection, schema.tree_pages, sorted(rows))
 
     def prove(self, tree: Tree, path: bytes) -> StateProof:
         """Returns the proof of a leaf or of its absence; DATA_DAMAGED for a false stored page."""

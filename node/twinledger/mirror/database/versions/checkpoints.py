@@ -15,7 +15,7 @@ from functools import cached_property
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, func, select
+from sqlalchemy import Connection, delete, func, select
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.trees.state_tree import Change, state_change
@@ -46,7 +46,8 @@ EFFORT_OF_A_SERIES: Final = 12
 EFFORT_OF_A_KEY: Final = 52
 """The effort between checkpoints, for each series and each other record that is being written."""
 SETTLED_KEYS_MIN: Final = 5_000
-"""Fewer keys stay pending, since they would change nearly as many pages."""
+PENDING_KEYS_MIN: Final = 40_000
+"""With fewer of either, all stay pending: they would change nearly as many pages as more do."""
 
 STATE_TREE_KEYS: Final = tuple(
     zip(
@@ -139,15 +140,19 @@ def store_checkpoint(connection: Connection, height: int, *, is_present: bool = 
         base = base_of(connection, covered, height - 1)  # of no use unless `written` is whole
     limit = EFFORT_OF_A_SERIES * sum(key.startswith(TELEMETRY) for key in current)
     if base is not None and _are_summarized(connection, height - 1, height):
-        with suppress_codes(Code.DATA_DAMAGED), connection.begin_nested():  # then it begins anew
+        with suppress_codes(Code.DATA_DAMAGED):  # then it begins anew
             each_block = summaries(connection, range(base.height + 1, height + 1))
             kept = {key: each.height for each in each_block for key in unpack_keys(each.keys)}
             limit += EFFORT_OF_A_KEY * sum(not key.startswith(TOTALS) for key in kept)
             lately = {key for key, at in kept.items() if at > (base.height + height) // 2}
             changed = {*unpack_keys(base.pending), *in_state_tree(written), *kept}
             tree = _next_tree(connection, covered, height, base, changed, current | lately)
+        if tree is None:
+            connection.execute(
+                delete(schema.tree_pages).where(schema.tree_pages.c.height == height)
+            )
     tree_from, pending = tree or _first_tree(connection, covered, height)
-    limit = min(max(limit, EFFORT_MIN), EFFORT_MAX)
+    limit = min(max(limit, 2 * len(pending), EFFORT_MIN), EFFORT_MAX)
     row = (height, limit, tree_from, pack_keys({*pending, *in_state_tree(current)}), packed)
     bulk.upsert(connection, schema.version_checkpoints, [row])
     return Effort(0, limit)
@@ -225,7 +230,7 @@ def _next_tree(
 ) -> tuple[int | None, Collection[bytes]]:
     """Adds the keys that have settled to a tree. Returns its first height and the pending keys."""
     first = None if base.tree is None else base.tree.first
-    if len(settled := changed - changing) < SETTLED_KEYS_MIN:
+    if len(settled := changed - changing) < SETTLED_KEYS_MIN or len(changed) < PENDING_KEYS_MIN:
         return first, changed
     _store_leaves(connection, covered, height, base.tree, sorted(settled))
     return height if first is None else first, changed - settled
@@ -239,7 +244,7 @@ def _first_tree(
         for summary in summaries(connection, range(1)):
             return None, unpack_keys(summary.keys)
     keys = all_tree_keys(connection)
-    if len(first := list(islice(keys, SETTLED_KEYS_MIN))) < SETTLED_KEYS_MIN:
+    if len(first := list(islice(keys, PENDING_KEYS_MIN))) < PENDING_KEYS_MIN:
         return None, first
     _logger.info("storing the state tree of block %d, for proofs of the past", height)
     _store_leaves(connection, covered, height, None, chain(first, keys))

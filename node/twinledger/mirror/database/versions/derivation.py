@@ -10,7 +10,7 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.database.versions.lookups import RowState, pages_of, versions_at
+from twinledger.mirror.database.versions.lookups import RowState, first_rows, pages_of, versions_at
 from twinledger.mirror.database.versions.passing import Passing
 from twinledger.mirror.database.versions.recordings import (
     reading_block,
@@ -57,10 +57,7 @@ class Derivation:
             name = [twin_id.encode()]
             versions = (each for each in versions if each[0].split(b"/", 2)[1:2] == name)
         for page in pages_of(versions):
-            newest_rows = self._load([key for key, _, _ in page])
-            for key, height, raw in page:
-                if newest_rows.get(key, height) < height:
-                    self._values[key], self.written[key] = raw, height
+            self._take_packed(page)
 
     def value(self, key: bytes) -> bytes:
         """Returns the value of a key of `written`."""
@@ -107,17 +104,31 @@ class Derivation:
         version = TwinRecord.decode(self._twin_id, self.value(key)).version if exists else 0
         return summaries_of_twin(self._connection, self._twin_id, version, heights)
 
+    def _take_packed(self, versions: list[tuple[bytes, int, bytes]]) -> None:
+        """Takes those of a checkpoint's versions that no row has replaced by its height."""
+        heights = range(min([height for _, height, _ in versions]), self._covered.stop)
+        next_rows = first_rows(self._connection, [key for key, _, _ in versions], heights)
+        newest_rows = self._load([key for key, row in next_rows.items() if row <= self.height])
+        for key, height, raw in versions:
+            if key not in self._values:
+                self._expire(key, next_rows[key])
+            if newest_rows.get(key, 0) < height:
+                self._values[key], self.written[key] = raw, height
+
     def _load(self, keys: Iterable[bytes]) -> dict[bytes, int]:
         """Reads the rows of those keys that it lacks, and returns their heights."""
-        heights, values, replaced = {}, self._values, self._replaced
+        heights, values = {}, self._values
         for page in pages_of(sorted(set(filterfalse(values.__contains__, keys)))):
             rows = versions_at(self._connection, page, self._covered, self.height)
             for key, value, since, until in rows:
                 values[key], heights[key] = value, since
-                if until not in replaced:
-                    heappush(self._replacing_heights, until)
-                replaced[until].append(key)
+                self._expire(key, until)
         return heights
+
+    def _expire(self, key: bytes, height: int) -> None:
+        if height not in self._replaced:
+            heappush(self._replacing_heights, height)
+        self._replaced[height].append(key)
 
     def _load_model(self, name: str) -> CompiledModel | None:
         return load_model(RowState(self._connection, self._covered, self.height), name)

@@ -96,6 +96,12 @@ def heights_of_rows(
     return dict(for_keys(connection, keys, query, (covered.start, height)))
 
 
+def first_rows(connection: Connection, keys: Sequence[bytes], heights: range) -> dict[bytes, int]:
+    """Returns the height of each key's first row among some heights, or else their end."""
+    query = f"SELECT key, coalesce({_REPLACED}, ?) FROM wanted"
+    return dict(for_keys(connection, keys, query, (heights.start, heights.stop - 1, heights.stop)))
+
+
 def versions_at(
     connection: Connection, keys: Sequence[bytes], covered: range, height: int
 ) -> list[Version]:
@@ -135,7 +141,7 @@ def for_keys(
         return ()
     wanted: tuple[Any, ...]
     if is_sqlite(connection):
-        source, wanted = "VALUES " + ", ".join(["(?)"] * len(keys)), tuple(keys)
+        source, wanted = "VALUES " + ", ".join(["(?)"] * len(keys)), (*map(bytearray, keys),)
     else:
         source, wanted = "SELECT unnest(?::bytea[])", (list(keys),)
     return query_rows(connection, f"WITH wanted(key) AS ({source}) {query}", (*wanted, *bounds))
