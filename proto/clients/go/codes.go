@@ -642,7 +642,7 @@ const (
 	ErrOutboxFull Code = "OUTBOX_FULL"
 	// ErrPropertyUnseen: Nothing was sent for a property that may be private: its twin does not exist, or this identity may not read the property.
 	ErrPropertyUnseen Code = "PROPERTY_UNSEEN"
-	// ErrReadingsDelayed: Readings do not reach the ledger now.
+	// ErrReadingsDelayed: Readings are late in reaching the ledger.
 	ErrReadingsDelayed Code = "READINGS_DELAYED"
 	// ErrReadingsStranded: The connector's identity can no longer sign, so readings stay in the outbox.
 	ErrReadingsStranded Code = "READINGS_STRANDED"
@@ -1071,7 +1071,7 @@ var catalogue = []catalogueEntry{
 	{ErrOutboxUnwritable, "The outbox cannot be written", "Check that its folder exists, that this user may write there, and that the disk has room. A running connector takes no readings meanwhile, and continues by itself.", true},
 	{ErrOutboxFull, "The outbox is full, so new readings must wait at their source", "If the ledger is down, start it. Otherwise send fewer readings, or raise its size. The outbox drops nothing, but the source may.", true},
 	{ErrPropertyUnseen, "Nothing was sent for a property that may be private: its twin does not exist, or this identity may not read the property", "Create the twin, or let the connector's identity read the property. Then retry the rejected readings.", false},
-	{ErrReadingsDelayed, "Readings do not reach the ledger now", "If this lasts, check the nodes and the network. The readings wait in the outbox, and are sent as soon as the ledger takes them.", true},
+	{ErrReadingsDelayed, "Readings are late in reaching the ledger", "If this lasts, check the nodes and the network. The readings wait in the outbox, and are sent as soon as the ledger takes them.", true},
 	{ErrReadingsStranded, "The connector's identity can no longer sign, so readings stay in the outbox", "Admit a new identity, and restart the connector with its key and with the outbox's inherit_from set to the old name.", false},
 	{ErrReadingUncertain, "The nodes no longer know whether these readings were recorded, and this identity cannot read it from their twins' history", "They are set aside. Look for them on the ledger with an identity that may read the twin, and retry uncertain readings only if they are missing.", false},
 	{ErrReadingsDiscarded, "The outbox has no room for more rejected readings, and discards the oldest", "Remove the causes of the rejections, and retry the readings that are left.", false},

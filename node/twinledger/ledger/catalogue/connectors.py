@@ -53,7 +53,7 @@ CONNECTORS: dict[Code, Entry] = {
         STATE,
     ),
     Code.READINGS_DELAYED: Entry(
-        "Readings do not reach the ledger now",
+        "Readings are late in reaching the ledger",
         "If this lasts, check the nodes and the network. The readings wait in the outbox, and are "
         "sent as soon as the ledger takes them.",
         DOWN,

@@ -24,10 +24,14 @@ PASSING: Final = (TELEMETRY, TOTALS, TWINS)
 """The prefixes of the records that can have passing versions."""
 RECORDED: Final = EventKind.SAMPLES_RECORDED.value
 
-_CHANGING_SERIES: Final = frozenset(
-    {EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.SAMPLES_CORRECTED}
+_BESIDE_SAMPLES: Final = frozenset(
+    {
+        *(EventKind.SAMPLES_RECORDED, EventKind.TWIN_UPDATED, EventKind.EVENT_RAISED),
+        *(EventKind.COMMAND_SENT, EventKind.COMMAND_ANSWERED, EventKind.ALARM_CLOSED),
+        *(EventKind.RELATED, EventKind.UNRELATED, EventKind.CONTENT_PUT),
+    }
 )
-"""After these, the samples of the same block do not follow from the state before it."""
+"""Beside only these updates, a twin's series follow from its samples and the state before them."""
 LEAF_EFFORT: Final = 8
 _TRANSACTION_EFFORT: Final = 3
 _SAMPLES_IN_ONE_EFFORT: Final = 8
@@ -120,7 +124,7 @@ def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[
             generated.add(twin_id)
     roots = {}
     for twin_id, of_twin in kinds.items():
-        if RECORDED in of_twin and twin_id not in generated and not of_twin & _CHANGING_SERIES:
+        if RECORDED in of_twin and twin_id not in generated and of_twin <= _BESIDE_SAMPLES:
             raw = writes.get(twin_key(twin_id)) if len(of_twin) == 1 else None
             root = ZERO_HASH if raw is None else TwinRecord.decode(twin_id, raw).property_root
             roots[twin_id.encode()] = root
