@@ -87,11 +87,11 @@ def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) ->
 def _rows_from_sqlite(connection: Connection, table: Table, keys: Sequence[Values]) -> list[Values]:
     key, rows = list(table.primary_key), list[Values]()
     columns = ", ".join(f'r."{each.name}"' for each in table.columns)
-    condition = " AND ".join(f'r."{each.name}" = k.column{at}' for at, each in enumerate(key, 1))
+    equal = " AND ".join(f'r."{each.name}" = k.column{at}' for at, each in enumerate(key, 1))
     for first in range(0, len(keys), _ROWS_IN_A_STATEMENT):
         part = keys[first : first + _ROWS_IN_A_STATEMENT]
         values = ",".join([f"({','.join('?' * len(key))})"] * len(part))
-        query = f"SELECT {columns} FROM (VALUES {values}) k CROSS JOIN {table.name} r ON {condition}"
+        query = f"SELECT {columns} FROM (VALUES {values}) k CROSS JOIN {table.name} r ON {equal}"
         rows += driver_of(connection).execute(query, list(chain.from_iterable(part)))
     return rows
 

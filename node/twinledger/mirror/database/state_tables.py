@@ -10,7 +10,12 @@ from sqlalchemy import Connection, Select, Table, delete, func, insert, select
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.deriving.changes import Writes
-from twinledger.mirror.database.deriving.state_rows import PROJECTIONS, Projection, prefix_of, rows_of
+from twinledger.mirror.database.deriving.state_rows import (
+    PROJECTIONS,
+    Projection,
+    prefix_of,
+    rows_of,
+)
 from twinledger.mirror.database.schema import Values, twin_counts, twins
 
 _IDS_IN_A_QUERY: Final = 5_000

@@ -4,7 +4,6 @@ A kind of record that is to be readable in SQL gets a table in `schema` and an e
 `PROJECTIONS`. All others are only kept in `records`.
 """
 
-from twinledger.twins.series.adding import read_fields
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
@@ -47,8 +46,9 @@ from twinledger.twins.rules import records as rule_records
 from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.series.adding import read_fields
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
-from twinledger.twins.series.totals import TOTALS, Period, PeriodRecord
+from twinledger.twins.series.totals import TOTALS, Period
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
 
 _PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}
