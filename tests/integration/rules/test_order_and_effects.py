@@ -120,7 +120,7 @@ def test_a_file_that_is_newest_first_fires_and_is_skipped_when_repeated(site, le
 
 
 def test_an_error_names_the_line_of_a_file_that_is_newest_first(site, ledger, twin):
-    samples = trip(60 * 24 * 10, step=60)
+    samples = trip(60 * 24 * 20, step=60)
     samples.values[-1] = -1.0
     file = table(site, twin, samples[::-1])
     text = " ".join(site.fail("RULE_VIOLATED", "twin", "record", twin, "t", "--csv", file).split())
@@ -140,14 +140,18 @@ def test_late_samples_under_a_duration_are_warned_of_once(site, ledger, twin):
     assert LATE in " ".join(site.type("import", earlier, "--twin", twin, "--yes").split())
 
 
-def test_an_outbox_keeps_its_order_and_logs_the_warning(site, twin, tmp_path, caplog):
+@pytest.mark.parametrize("count", [240, 480], ids=["one transaction", "several"])
+def test_an_outbox_keeps_its_order_and_logs_the_warning(
+    site, ledger, twin, tmp_path, caplog, count
+):
     async def through_outbox() -> None:
         async with site.outbox(tmp_path) as outbox:
-            await outbox.put([Reading(twin, "t", *each) for each in trip()[::-1]])
+            await outbox.put([Reading(twin, "t", *each) for each in trip(count)[::-1]])
             await outbox.flush()
 
     asyncio.run(through_outbox())
-    assert caplog.text.count(LATE) == 1
+    is_right = alarms(ledger, twin) == [*range(25, count, 60)]
+    assert (is_right, caplog.text.count(LATE)) == ((True, 0) if count == 240 else (False, 1))
 
 
 def test_late_samples_of_a_twin_that_no_duration_binds_get_no_warning(site, ledger):

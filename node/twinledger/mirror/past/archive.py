@@ -148,7 +148,7 @@ class ArchiveChain:
                 return self._trees.prove(self._state_tree(height, base), path)
         if tree or base:
             text = (
-                "the checkpoint before block %d is damaged; run `twinledger mirror check --repair`"
+                "block %d has a damaged checkpoint; repair the mirror (docs/operations/mirror.md)"
             )
             _logger.warning(text, height)
         return self._trees.prove(self._state_tree(height, None), path)

@@ -231,7 +231,7 @@ def test_a_damaged_tree_only_slows_a_proof_until_it_is_replaced(url, caplog, sta
         execute(url, statement)
         with mirror.view() as view:
             assert ArchiveChain(view).state(MONTH, last) == plant().state_at(MONTH, last)
-        assert "mirror check --repair" in caplog.text
+        assert "repair the mirror" in caplog.text
         caplog.clear()
         mirror.writer.replace_trees(no_progress)
         compare(mirror, caplog, range(last - 2, last + 1))

@@ -184,7 +184,8 @@ def _tolerating_damage() -> Iterator[None]:
     except LedgerError as error:
         if error.code is not Code.DATA_DAMAGED:
             raise
-        _logger.error("%s are damaged; run `twinledger mirror check`", error.detail)  # noqa: TRY400
+        text = "%s are damaged; repair the mirror (docs/operations/mirror.md)"
+        _logger.error(text, error.detail)  # noqa: TRY400
 
 
 @dataclass(frozen=True)
