@@ -248,20 +248,14 @@ class ReaderThreads:
             finally:
                 _read.left = None
 
-        # `run_in_executor` with `wait` would cost a further turn of the loop.
-        loop, ended = asyncio.get_running_loop(), asyncio.Event()
-        reading = self._threads.submit(read)
-        reading.add_done_callback(
-            lambda _: loop.is_closed() or loop.call_soon_threadsafe(ended.set)
-        )
+        reading = asyncio.get_running_loop().run_in_executor(self._threads, read)
         try:
-            await ended.wait()
+            await asyncio.wait([reading])  # `shield` logs what it raises after a cancellation
         except asyncio.CancelledError:
             left.is_set = True
-            await ended.wait()  # the thread counts for this caller until it ends
+            await asyncio.wait([reading])  # the thread counts for this caller until it ends
+            reading.exception()  # or asyncio would log an exception that was never retrieved
             raise
-        if reading.cancelled():  # the threads were shut down
-            raise asyncio.CancelledError
         return reading.result()
 
 
