@@ -1,4 +1,4 @@
-"""What exceeds a round goes out twin by twin, and an outbox that falls behind says so."""
+"""A backlog goes out twin by twin, and an outbox that falls behind says so."""
 
 import asyncio
 

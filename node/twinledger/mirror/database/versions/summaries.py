@@ -48,7 +48,7 @@ _SUMMARIES: Final = f"""SELECT height, keys, twins, roots FROM version_summaries
 
 
 class Summary(NamedTuple):
-    """What a block changed, as the first columns of its row.
+    """The changes of a block, as the first columns of its row.
 
     Attributes:
         height: Its height.
