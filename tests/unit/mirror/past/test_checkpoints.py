@@ -171,6 +171,7 @@ def test_cuts_copies_and_replays_between_checkpoints_keep_every_height(database_
         follow(mirror)
         for each in world.blocks[-13:-3]:
             mirror.writer.store_replayed([ReplayedBlock(each.header, each.writes)])
+        assert all(world.blocks[at].writes.get(key) == raw for key, at, raw in versions(mirror))
         compare(mirror, caplog)
         assert check(mirror.database).findings == ()
 
