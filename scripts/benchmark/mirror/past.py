@@ -127,6 +127,7 @@ def extend(
         if refusals := [each.refusals for each in executed if each.refusals]:
             raise RuntimeError(f"a transaction was refused: {refusals[0]}")
         writer.append(list(map(certified, executed)))
+    writer.store_trees(no_progress)
     with chain.stores.chain.snapshot() as reader:
         builder = certified_builder(chain, reader)
         writer.append([], proof=builder.bundle(builder.head_claim()))

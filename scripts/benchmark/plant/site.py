@@ -117,6 +117,7 @@ class Site:
         self._wait(
             lambda: self._ask_mirror("SELECT coalesce(max(height), 0) FROM blocks")[0][0] >= height
         )
+        self._wait(lambda: all(has_tree for _, _, has_tree in self._checkpoints()))
         click.echo(f"{kind}, {count:,} samples: {time.monotonic() - started:.1f} s", err=True)
 
     def to_checkpoint(self, first: Sequence[int]) -> Iterator[Sequence[int]]:
@@ -133,12 +134,13 @@ class Site:
     def is_at_checkpoint(self) -> bool:
         """Returns whether the last send led to a checkpoint of all series, or none are made."""
         wanted = self._shape.width * _FULL_EFFORT
-        return all(at > self._sent_from and limit >= wanted for at, limit in self._checkpoints())
+        return all(at > self._sent_from and limit >= wanted for at, limit, _ in self._checkpoints())
 
     def _checkpoints(self) -> list[Any]:
         """Returns the last one, if the mirror makes them."""
         table = self._ask_mirror("SELECT 1 FROM sqlite_master WHERE name = 'version_checkpoints'")
-        query = "SELECT height, effort_max FROM version_checkpoints ORDER BY height DESC LIMIT 1"
+        query = """SELECT height, effort_max, pending IS NOT NULL FROM version_checkpoints
+            ORDER BY height DESC LIMIT 1"""
         return table and self._ask_mirror(query)
 
     def cost(self, kind: str, sends: Iterable[Sequence[int]]) -> dict[str, float]:

@@ -25,6 +25,8 @@ from twinledger.client import Code, Identity, LedgerError, Profile, Role, connec
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.mirror.database.roots import open_scratch
+from twinledger.mirror.database.versions import checkpoints, upkeep
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following import intake, link
 from twinledger.mirror.following.backlog import Backlog
@@ -66,6 +68,27 @@ def test_it_stores_each_block_once_with_its_signers_and_the_nodes_checkpoint(nod
         assert mirror.column("SELECT height FROM blocks ORDER BY height") == [*range(height + 1)]
         assert mirror.column("SELECT DISTINCT certified_by FROM blocks") == ["utility"]
         assert head_of(*mirror.column("SELECT checkpoint FROM mirror")).height == height
+
+
+def test_it_follows_without_room_for_a_tree_and_stores_that_later(node, caplog, monkeypatch):
+    def full_scratch():
+        (scratch := open_scratch()).execute("PRAGMA max_page_count = 1")
+        return closing(scratch)
+
+    for name in ("SETTLED_KEYS_MIN", "PENDING_KEYS_MIN", "EFFORT_MAX"):
+        monkeypatch.setattr(checkpoints, name, 1)
+    monkeypatch.setattr(intake, "_TREES_RETRY_SECONDS", 0)
+    monkeypatch.setattr(intake, "_IDLE_SECONDS", 0.05)
+    lacking = "SELECT height FROM version_checkpoints WHERE pending IS NULL"
+    with mirror_of(node) as mirror:
+        with monkeypatch.context() as patch:
+            patch.setattr(upkeep, "scratch_database", full_scratch)
+            create(node, "a")
+            until(lambda: "cannot store the tree" in caplog.text, "the warning")
+            assert mirror.reaches(create(node, "b")).errors == 0
+            assert mirror.column(lacking)
+        until(lambda: not mirror.column(lacking), "the trees")
+        assert mirror.column("SELECT node FROM tree_pages")
 
 
 def test_it_starts_without_its_node_serves_what_it_has_and_says_so_once(

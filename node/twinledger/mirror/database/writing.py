@@ -2,7 +2,7 @@
 
 Each call is one SQL transaction that begins by reading the position, so the writer remembers
 nothing that a failure could make untrue. Only `replace_state` needs many; `mirror.height` is NULL
-from its first to its last.
+from its first to its last. An unfinished tree is given up at every failure.
 """
 
 import logging
@@ -33,7 +33,7 @@ from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
 from twinledger.mirror.database.values import storable
-from twinledger.mirror.database.versions import compaction
+from twinledger.mirror.database.versions import compaction, upkeep
 from twinledger.mirror.database.versions import storing as versions
 from twinledger.mirror.database.views import VIEWS, view_definition
 from twinledger.twins.series.corrections import CORRECTIONS
@@ -81,11 +81,13 @@ class Writer:
         self._connection: Connection | None = None
         self._inode: int | None = None
         self._wal_bytes_max = 2 * WAL_BYTES_MAX
+        self._upkeep = upkeep.Upkeep()
         self.position()
 
     def close(self) -> None:
         """Releases the lock."""
         self._connection = None
+        self._upkeep.restart()
         self._resources.close()
 
     def position(self) -> Position:
@@ -113,6 +115,7 @@ class Writer:
             _check_order(position, self._chain_id, blocks)
             if blocks:
                 _store(connection, position, blocks)
+                self._upkeep.note_blocks(position.next_height)
             evidence = {"checkpoint": checkpoint, "proof": proof}
             if given := {name: raw for name, raw in evidence.items() if raw is not None}:
                 _set(connection, **given)
@@ -157,6 +160,7 @@ class Writer:
             undo_corrections(connection, -1)  # those of a damaged state may have been applied
             apply_corrections(connection, -1)
             versions.store_state(connection, height)
+            self._upkeep.restart()
             _set(connection, height=height)
             return read_position(connection)
 
@@ -172,22 +176,48 @@ class Writer:
         with self._transaction() as connection:
             if blocks:
                 versions.store_replayed(connection, blocks)
+                self._upkeep.note_blocks(blocks[0].header.height)
             return read_position(connection)
 
     def replace_versions(self, heights: range, blocks: Iterable[versions.ReplayedBlock]) -> None:
         """Replaces the versions of covered heights by their blocks' writes, unless those raise."""
         with self._transaction() as connection:
             versions.replace(connection, heights, blocks)
+            self._upkeep.restart()
 
     def compact(self, progress: compaction.Progress) -> compaction.Compacted:
         """Frees the passing versions that have rows, and stores the trees that are missing."""
-        return compaction.compact(self._transaction, progress)
+        self._upkeep.restart()
+        result = compaction.compact(self._transaction, progress)
+        self.store_trees(progress)
+        return result
+
+    def advance_trees(self, seconds: float) -> bool:
+        """Works for about so long on the trees that checkpoints lack; returns whether more do."""
+        if self._upkeep.may_have_work:
+            with ExitStack() as on_failure:
+                on_failure.callback(self._upkeep.restart)
+                with self._transaction() as connection:
+                    self._upkeep.advance(connection, seconds)
+                on_failure.pop_all()
+        return self._upkeep.may_have_work
+
+    def store_trees(self, progress: compaction.Progress) -> None:
+        """Stores all trees that checkpoints lack."""
+        with self._transaction() as connection:
+            total, before = (
+                len(connection.execute(upkeep.WITHOUT_TREE).all()),
+                self._upkeep.finished,
+            )
+        while self.advance_trees(1):
+            progress("Storing trees", self._upkeep.finished - before, total)
 
     def replace_trees(self, progress: compaction.Progress) -> None:
         """Makes the trees of all checkpoints again, from the versions."""
         with self._transaction() as connection:
-            compaction.forget_trees(connection)
-        compaction.store_trees(self._transaction, progress)
+            upkeep.forget_trees(connection)
+            self._upkeep.restart()
+        self.store_trees(progress)
 
     def note_replay_failure(self, height: int, problem: str) -> Position:
         """Stores why the first block of a gap cannot be replayed, for those who ask for it."""
@@ -200,6 +230,7 @@ class Writer:
         with self._transaction() as connection:
             if read_position(connection).next_height > height + 1:
                 _cut(connection, height)
+                self._upkeep.restart()
             return read_position(connection)
 
     def forget_state(self, unsound_heights: Iterable[range] = ()) -> Position:
@@ -210,6 +241,7 @@ class Writer:
         with self._transaction() as connection:
             for heights in unsound_heights:
                 versions.forget(connection, heights)
+                self._upkeep.restart()
             _set(connection, height=None)
             return read_position(connection)
 
@@ -220,6 +252,7 @@ class Writer:
             for table in (*schema.HISTORY_TABLES, *schema.VERSION_TABLES, schema.version_ranges):
                 connection.execute(delete(table))
             connection.execute(delete(schema.replay_failures))
+            self._upkeep.restart()
             _set(connection, **_EMPTY)
             return read_position(connection)
 

@@ -6,6 +6,7 @@ every failure, a kill included::
     prove the node's head -> cut what a recovery cut off -> receive blocks from the next height
       with a state:    verify a batch, store it with its changed records; again
                        (`CatchUp` derives those that the node has dropped)
+                       whenever it has caught up, work briefly on the trees of checkpoints
       without a state: store history up to the head, copy the state, go on with the blocks after it
 """
 
@@ -39,6 +40,7 @@ BATCH_SECONDS: Final = 0.1
 """The least time between batches that are not full. Each costs a proof and a synced commit."""
 
 _IDLE_SECONDS: Final = 1.0
+_TREES_RETRY_SECONDS: Final = 600
 _CONFIRM_SECONDS: Final = 10.0
 _UNAWAITED_CONFIRM_SECONDS: Final = 50.0
 
@@ -69,6 +71,7 @@ class BlockIntake:
         self._assembler: verifying.Assembler
         self._state_file: StateFile
         self._epoch = 0
+        self._trees_due = 0.0
 
     async def run(self) -> None:
         """Follows the node; returns only if the database was changed by somebody else.
@@ -158,7 +161,23 @@ class BlockIntake:
         if self._received or self._backlog:
             return True
         self._backlog.spill(allowed=False)
+        while not self._backlog and await self._advance_trees():
+            pass
         return await self._backlog.wait(_IDLE_SECONDS)
+
+    async def _advance_trees(self) -> bool:
+        """Returns whether more is to do. Trees only speed up proofs, so a failure stops nothing."""
+        if time.monotonic() < self._trees_due:
+            return False
+        try:
+            if await self._store.advance_trees(BATCH_SECONDS):
+                return True
+            self._trees_due = time.monotonic() + _IDLE_SECONDS
+        except LedgerError as error:
+            text = "cannot store the tree for proofs of the past; trying again in %d minutes: %s"
+            _logger.warning(text, _TREES_RETRY_SECONDS // 60, error.summary)
+            self._trees_due = time.monotonic() + _TREES_RETRY_SECONDS
+        return False
 
     async def _copy_state(self) -> None:
         """Takes history up to a height that is fixed now, so that no load can keep it from that."""
@@ -215,6 +234,7 @@ class BlockIntake:
             await self._append([self._received.popleft() for _ in range(count)])
         self._tracker.note_success()
         if count and size < BATCH_BYTES:
+            await self._advance_trees()
             await asyncio.sleep(started + BATCH_SECONDS - time.monotonic())
 
     def _unpack(self, raw: bytes) -> int:

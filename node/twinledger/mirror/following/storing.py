@@ -49,6 +49,11 @@ class Store:
         """Stores why the first block of a gap cannot be replayed."""
         return await self._run(lambda writer: writer.note_replay_failure(height, problem))
 
+    async def advance_trees(self, seconds: float) -> bool:
+        """Works for about so long on the trees that checkpoints lack; returns whether more do."""
+        future = self._thread.submit(lambda: self._opened().advance_trees(seconds))
+        return await asyncio.wrap_future(future)
+
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""
         return await self._run(lambda writer: writer.cut(height))

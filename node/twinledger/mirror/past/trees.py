@@ -1,7 +1,7 @@
 """Builds the trees of past heights.
 
-A state tree is the stored tree of the last checkpoint, with the keys that have changed since. A
-height without a checkpoint needs every key of the state.
+A state tree is the last stored tree, with the keys that have changed since. A height that follows
+no stored tree needs every key of the state.
 """
 
 import weakref
@@ -19,10 +19,12 @@ from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.database.versions.buckets import Buckets, Tree
 from twinledger.mirror.database.versions.checkpoints import Base, all_tree_keys
 from twinledger.mirror.database.versions.derivation import Derivation
+from twinledger.mirror.database.versions.recordings import passing_keys
 from twinledger.mirror.database.versions.states import Derivations
 from twinledger.mirror.database.versions.summaries import in_state_tree, summaries, unpack_keys
 from twinledger.mirror.past.progress import OnProgress
 
+_KEYS_AT_ONCE: Final = 250_000
 _SPANS: Final = "CREATE TABLE spans (key BLOB PRIMARY KEY, since, until) WITHOUT ROWID"
 """The heights at which each key has the same value as in the last state tree built."""
 _OUTDATED: Final = "FROM spans WHERE (since > :height OR until <= :height)"
@@ -66,10 +68,7 @@ class Trees:
             if base is None:
                 self._note(height, "IGNORE", all_tree_keys(self._connection))
         if base is not None:
-            keys = {*unpack_keys(base.pending), *in_state_tree(derivation.settled)}
-            for summary in summaries(self._connection, range(base.height + 1, height + 1)):
-                keys.update(unpack_keys(summary.keys))
-            self._note(height, "IGNORE", sorted(keys.difference(derivation.written)))
+            self._note(height, "IGNORE", self._keys_since(base, derivation))
         self._note(height, "REPLACE", sorted(in_state_tree(derivation.written)))
         changes = self._changes(covered, derivation)
         if tree == Tree():
@@ -77,6 +76,19 @@ class Trees:
         hashing = partial(self._progress, f"Hashing the state of block {height}")
         self._last_state = base, self._buckets.changed(tree, changes, hashing)
         return self._last_state[1]
+
+    def _keys_since(self, base: Base, derivation: Derivation) -> Iterator[bytes]:
+        """Yields the keys whose rows may differ from a stored tree; some more than once."""
+        keys = {*unpack_keys(base.pending), *in_state_tree(derivation.settled)}
+        for summary in summaries(self._connection, range(base.height + 1, derivation.height + 1)):
+            keys.update(unpack_keys(summary.keys))
+            if summary.twins and summary.height <= derivation.checkpoint:  # it lacks its tree
+                self._progress(f"Listing the state of block {derivation.height}", len(keys), 0)
+                keys.update(in_state_tree(passing_keys(self._connection, summary)))
+            if len(keys) > _KEYS_AT_ONCE:
+                yield from sorted(keys)
+                keys.clear()
+        yield from sorted(keys.difference(derivation.written))
 
     def _note(self, height: int, if_known: str, keys: Iterable[bytes]) -> None:
         """Adds keys to `spans`, as outdated at every height."""

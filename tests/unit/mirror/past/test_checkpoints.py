@@ -46,6 +46,7 @@ def _small_limits(monkeypatch):
     monkeypatch.setattr(checkpoints, "EFFORT_MAX", 200)
     monkeypatch.setattr(passing, "_STEP_BYTES", 100)
     monkeypatch.setattr(buckets, "_LEVELS", 1)
+    monkeypatch.setattr(pages, "_ROWS_IN_A_STEP", 5)
     monkeypatch.setattr(pages, "_ROWS_OF_A_PAGE_MAX", 3)
 
 
@@ -89,9 +90,11 @@ def plant():
     return ledger
 
 
-def follow(mirror, until=None):
+def follow(mirror, until=None, *, trees=True):
     for height in range(mirror.writer.position().next_height, until or mirror.world.size):
         mirror.writer.append([certified(mirror.world.blocks[height])])
+        if trees:
+            mirror.writer.store_trees(no_progress)
 
 
 def compare(mirror, caplog, heights=None):
@@ -112,6 +115,10 @@ def compare(mirror, caplog, heights=None):
 
 def versions(mirror):
     return rows(mirror.database, "SELECT * FROM record_versions ORDER BY key, height")
+
+
+def tree_rows(mirror):
+    return rows(mirror.database, "SELECT * FROM tree_pages ORDER BY node, height")
 
 
 def keys_read(mirror, height):
@@ -156,6 +163,53 @@ def test_a_proof_does_not_read_the_hours_that_are_over(url):
     with archived(url, plant()) as mirror:
         follow(mirror)
         assert keys_read(mirror, plant().size - 1) < len(in_state_tree(plant().states[-1])) / 2
+
+
+def test_blocks_are_stored_and_proven_while_their_trees_wait(url, caplog):
+    last = plant().size - 1
+    with archived(url, plant()) as mirror:
+        follow(mirror, last - 9)
+        stored = tree_rows(mirror)
+        follow(mirror, trees=False)
+        assert tree_rows(mirror) == stored
+        compare(mirror, caplog, range(last - 9, last + 1))
+        waiting = keys_read(mirror, last)
+        mirror.writer.store_trees(no_progress)
+        assert keys_read(mirror, last) < waiting < len(in_state_tree(plant().states[-1]))
+
+
+@both
+@pytest.mark.parametrize("event", ["restart", "failure", "cut"])
+def test_an_unfinished_tree_leaves_no_trace(database_url, monkeypatch, caplog, event):  # noqa: F811
+    def fail(*_):
+        raise LedgerError(Code.DISK_FULL)
+
+    last = plant().size - 1
+    with archived(database_url, plant()) as mirror:
+        follow(mirror, last - 6)
+        follow(mirror, trees=False)
+        stored, writer = tree_rows(mirror), mirror.writer
+        while tree_rows(mirror) == stored:
+            assert writer.advance_trees(0)
+        compare(mirror, caplog, range(last - 1, last + 1))
+        if event == "cut":
+            writer.cut(last - 8)
+            writer.advance_trees(0)
+            writer.replace_state(last - 8, sorted(plant().states[last - 8].items()))
+        elif event == "failure":
+            with monkeypatch.context() as patch, refused(Code.DISK_FULL):
+                patch.setattr(buckets.bulk, "insert", fail)
+                writer.store_trees(no_progress)
+        else:
+            for steps in range(6):  # also while its rows are being removed
+                writer.close()
+                assert all(writer.advance_trees(0) for _ in range(steps))
+        follow(mirror)
+        writer.store_trees(no_progress)
+        compare(mirror, caplog, range(last - 6, last + 1))
+        stored = tree_rows(mirror)
+        writer.replace_trees(no_progress)
+        assert event == "cut" or tree_rows(mirror) == stored
 
 
 @both

@@ -18,7 +18,7 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
 from twinledger.ledger import names
 from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.limits import HOUR_US, PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
 from twinledger.mirror.database import schema
@@ -51,6 +51,7 @@ from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_h
 from twinledger.twins.series.totals import TOTALS, Period
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
 
+_LATER_HOURS: Final = {f"T{hour:02}": hour * HOUR_US for hour in range(1, 24)}
 _PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}
 
 
@@ -160,6 +161,9 @@ def _series_columns(name: str) -> Values:
 
 @lru_cache(maxsize=1_024)
 def _period_columns(name: str) -> Values:
+    if (since_us := _LATER_HOURS.get(name[-3:])) is not None:  # history has too many for the cache
+        kind, from_us = _period_columns(f"{name[:-3]}T00")
+        return kind, from_us + since_us
     from_us = Period.parse(name).from_us
     return _PERIODS[len(name)], from_us
 

@@ -6,9 +6,9 @@ buckets, so a further height costs only what differs from the last one built.
 """
 
 import sqlite3
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import chain
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
@@ -30,7 +30,8 @@ from twinledger.ledger.trees.subtrees import Changes, number_of
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME
-from twinledger.mirror.database.versions.pages import ChangedSubtree, StoredTree
+from twinledger.mirror.database.versions.lookups import pages_of
+from twinledger.mirror.database.versions.pages import ChangedSubtree, StoredTree, remove_pages
 
 _LEVELS: Final = 10
 """The stored tree begins at this depth, so a change here needs a migration."""
@@ -77,7 +78,8 @@ class Buckets:
     ) -> Tree:
         """Returns a tree after changes of different paths."""
         nodes, buckets = dict(tree.nodes), dict(tree.buckets)
-        changed = self._distribute(iter(changes))
+        changed = set[int]()
+        deque(self._distribute(pages_of(changes), changed), 0)
         if tree.stored is not None and not nodes:
             changed = set(range(1 << _LEVELS, 2 << _LEVELS))
         for done, node in enumerate(changed, 1):
@@ -95,14 +97,22 @@ class Buckets:
                 nodes[node] = _joined(nodes.get(2 * node, b""), nodes.get(2 * node + 1, b""))
         return Tree(tree.stored, nodes, buckets)
 
-    def store(self, stored: StoredTree | None, changes: Iterable[Change], height: int) -> None:
-        """Stores the pages that some changes give the stored tree of a later height."""
-        rows: list[schema.Values] = []
-        for node in sorted(self._distribute(iter(changes))):
+    def store(
+        self, stored: StoredTree | None, changes: Iterable[list[Change]], height: int
+    ) -> Iterator[None]:
+        """Stores the pages that some changes give the stored tree of a later height.
+
+        It yields after each short step.
+        """
+        yield from remove_pages(self._connection, range(1 << _LEVELS, 2 << _LEVELS), height)
+        changed, rows = set[int](), list[schema.Values]()
+        yield from self._distribute(changes, changed)
+        for node in sorted(changed):
             rows += self._subtree(stored, node, _by_path(self._distributed(node))).rows(height)
             if len(rows) >= _ROWS_AT_ONCE:
                 bulk.insert(self._connection, schema.tree_pages, sorted(rows))
                 rows.clear()
+            yield
         bulk.insert(self._connection, schema.tree_pages, sorted(rows))
 
     def prove(self, tree: Tree, path: bytes) -> StateProof:
@@ -136,22 +146,22 @@ class Buckets:
         except (TypeError, ValueError):  # SQLite takes any type in any column
             raise LedgerError(Code.DATA_DAMAGED, "a page of the stored tree") from None
 
-    def _distribute(self, changes: Iterator[Change]) -> set[int]:
-        """Stores changes by their buckets in place of earlier ones, and returns those nodes."""
-        changed = set[int]()
+    def _distribute(self, changes: Iterable[list[Change]], changed: set[int]) -> Iterator[None]:
+        """Stores changes by their buckets in place of earlier ones, and adds those to `changed`."""
         with typed_errors(SCRATCH_NAME):
             self._scratch.execute("DELETE FROM changes")
-        while True:
-            by_node: defaultdict[int, list[bytes]] = defaultdict(list)
-            for path, leaf in islice(changes, _CHANGES_AT_ONCE):
+        by_node, count = defaultdict[int, list[bytes]](list), 0
+        for part in chain(changes, [None]):
+            for path, leaf in part or ():
                 node = (1 << 16 | int.from_bytes(path[:2])) >> 16 - _LEVELS
                 by_node[node].append(leaf or _DELETED + path + _DELETED)
-            if not by_node:
-                return changed
-            changed.update(by_node)
-            rows = [(node, b"".join(leaves)) for node, leaves in by_node.items()]
-            with typed_errors(SCRATCH_NAME):
-                self._scratch.executemany("INSERT INTO changes VALUES (?, ?)", rows)
+            if part is None or (count := count + len(part)) >= _CHANGES_AT_ONCE:
+                changed.update(by_node)
+                rows = [(node, b"".join(leaves)) for node, leaves in by_node.items()]
+                with typed_errors(SCRATCH_NAME):
+                    self._scratch.executemany("INSERT INTO changes VALUES (?, ?)", rows)
+                by_node, count = defaultdict(list), 0
+            yield
 
     def _distributed(self, node: int) -> bytes:
         with typed_errors(SCRATCH_NAME):

@@ -5,6 +5,7 @@ So one is due after about nine readings of every series that is being written.
 
 The stored tree leaves out the *pending* keys. Those were written lately and will be written again,
 so every proof has to hash them anyway. Hence an hour's totals enter the tree once, when it is over.
+A checkpoint at which keys enter is stored without its tree, and `upkeep` adds that.
 """
 
 import logging
@@ -15,14 +16,11 @@ from functools import cached_property
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, delete, func, select
+from sqlalchemy import Connection, func, select
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.trees.state_tree import Change, state_change
 from twinledger.mirror.database import bulk, schema
-from twinledger.mirror.database.roots import scratch_database
 from twinledger.mirror.database.versions import lookups
-from twinledger.mirror.database.versions.buckets import Buckets
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.pages import StoredTree
 from twinledger.mirror.database.versions.passing import Passing, last_passing, pack_passing
@@ -91,6 +89,19 @@ class Base(NamedTuple):
     pending: bytes
 
 
+class TreePlan(NamedTuple):
+    """The tree of a checkpoint: an earlier one, the keys that enter it, and the pending keys."""
+
+    tree: StoredTree | None
+    settled: Iterable[bytes] | None
+    pending: Collection[bytes]
+
+    @property
+    def tree_from(self) -> int | None:
+        """The first height of the earlier tree."""
+        return None if self.tree is None else self.tree.first
+
+
 def effort_at(connection: Connection, height: int) -> Effort:
     """Returns the effort at a covered height. One without a summary becomes a checkpoint."""
     if not (rows := lookups.query_rows(connection, _EFFORT, (height, height))):
@@ -99,14 +110,15 @@ def effort_at(connection: Connection, height: int) -> Effort:
 
 
 def base_of(connection: Connection, covered: range, height: int) -> Base | None:
-    """Returns the last checkpoint up to a height, if it has a tree and summaries lead from it."""
-    start = lookups.checkpoint_height(connection, covered, height)
-    query = select(_CHECKPOINTS.tree_from, _CHECKPOINTS.pending)
-    row = connection.execute(query.where(_CHECKPOINTS.height == start)).first()
-    if row is None or row.pending is None or not _are_summarized(connection, start, height):
+    """Returns the last checkpoint with a tree up to a height, if summaries lead from it."""
+    query = select(_CHECKPOINTS.height, _CHECKPOINTS.tree_from, _CHECKPOINTS.pending).where(
+        _CHECKPOINTS.height.between(covered.start, height), _CHECKPOINTS.pending.is_not(None)
+    )
+    row = connection.execute(query.order_by(_CHECKPOINTS.height.desc()).limit(1)).first()
+    if row is None or not _are_summarized(connection, row.height, height):
         return None
-    tree = None if row.tree_from is None else StoredTree(row.tree_from, start)
-    return Base(start, tree, row.pending)
+    tree = None if row.tree_from is None else StoredTree(row.tree_from, row.height)
+    return Base(row.height, tree, row.pending)
 
 
 def _are_summarized(connection: Connection, after: int, last: int) -> bool:
@@ -122,40 +134,74 @@ def all_tree_keys(connection: Connection) -> Iterator[bytes]:
 
 def store_checkpoint(connection: Connection, height: int, *, is_present: bool = False) -> Effort:
     """Makes a covered height a checkpoint. `is_present` says that `records` has its state."""
-    covered = next(each for each in lookups.covered_ranges(connection) if height in each)
+    covered = lookups.range_with(connection, height)
     start, packed = last_passing(connection, covered, height), b""
-    written, current, base, tree = dict[bytes, int](), set[bytes](), None, None
+    plan, limit = None, 0
     with _tolerating_damage():
-        if start.height == height:  # only its tree is missing
-            packed = start.packed  # first, so that no damage makes it lose them
-            current = set(start.heights())
-            earlier = last_passing(connection, covered, height - 1)
-            written = _last_writes(connection, earlier, height)
-        else:
-            written = _last_writes(connection, start, height)
-            current = _still_changing(written, start.height)
-            versions = _Versions(connection, covered, height, written, is_present=is_present)
-            versions.store(written.keys() - current)
-            packed = pack_passing(map(versions.read, lookups.pages_of(sorted(current))))
-        base = base_of(connection, covered, height - 1)  # of no use unless `written` is whole
-    limit = EFFORT_OF_A_SERIES * sum(key.startswith(TELEMETRY) for key in current)
-    if base is not None and _are_summarized(connection, height - 1, height):
-        with suppress_codes(Code.DATA_DAMAGED):  # then it begins anew
-            each_block = summaries(connection, range(base.height + 1, height + 1))
-            kept = {key: each.height for each in each_block for key in unpack_keys(each.keys)}
-            limit += EFFORT_OF_A_KEY * sum(not key.startswith(TOTALS) for key in kept)
-            lately = {key for key, at in kept.items() if at > (base.height + height) // 2}
-            changed = {*unpack_keys(base.pending), *in_state_tree(written), *kept}
-            tree = _next_tree(connection, covered, height, base, changed, current | lately)
-        if tree is None:
-            connection.execute(
-                delete(schema.tree_pages).where(schema.tree_pages.c.height == height)
-            )
-    tree_from, pending = tree or _first_tree(connection, covered, height)
-    limit = min(max(limit, 2 * len(pending), EFFORT_MIN), EFFORT_MAX)
-    row = (height, limit, tree_from, pack_keys({*pending, *in_state_tree(current)}), packed)
+        written = _last_writes(connection, start, height)
+        current = _still_changing(written, start.height)
+        versions = _Versions(connection, covered, height, written, is_present=is_present)
+        versions.store(written.keys() - current)
+        packed = pack_passing(map(versions.read, lookups.pages_of(sorted(current))))
+        plan, limit = _plan(connection, covered, height, written, current)
+    if plan is None or plan.settled is not None:
+        tree_from, pending, limit = None, None, max(limit, 2 * PENDING_KEYS_MIN)
+    else:
+        tree_from, pending = plan.tree_from, pack_keys(plan.pending)
+    limit = min(max(limit, 2 * len(plan.pending) if plan else 0, EFFORT_MIN), EFFORT_MAX)
+    row = (height, limit, tree_from, pending, packed)
     bulk.upsert(connection, schema.version_checkpoints, [row])
     return Effort(0, limit)
+
+
+def plan_of(connection: Connection, covered: range, height: int) -> TreePlan:
+    """Returns the plan for a stored checkpoint, whose predecessor has its tree."""
+    current, plan = set[bytes](), None
+    with _tolerating_damage():
+        current = set(last_passing(connection, covered, height).heights())
+        written = _last_writes(connection, last_passing(connection, covered, height - 1), height)
+        plan, _ = _plan(connection, covered, height, written, current)
+    return plan or first_plan(connection, height, in_state_tree(current))
+
+
+def first_plan(connection: Connection, height: int, changing: Collection[bytes]) -> TreePlan:
+    """Returns the plan that builds on no earlier tree, and so takes the whole state."""
+    if height == 0:  # a replay must not read the keys of all later heights
+        with suppress_codes(Code.DATA_DAMAGED):
+            for summary in summaries(connection, range(1)):
+                return TreePlan(None, None, unpack_keys(summary.keys))
+    keys = all_tree_keys(connection)
+    if len(first := list(islice(keys, PENDING_KEYS_MIN))) < PENDING_KEYS_MIN:
+        return TreePlan(None, None, {*first, *changing})
+    return TreePlan(None, chain(first, keys), changing)
+
+
+def _plan(
+    connection: Connection,
+    covered: range,
+    height: int,
+    written: Iterable[bytes],
+    current: set[bytes],
+) -> tuple[TreePlan | None, int]:
+    """Returns the plan, unless the previous tree is missing, and the effort to the next checkpoint.
+
+    `written` are the keys with passing versions since the previous one, and `current` the packed.
+    """
+    limit = EFFORT_OF_A_SERIES * sum(key.startswith(TELEMETRY) for key in current)
+    previous = lookups.checkpoint_height(connection, covered, height - 1)
+    if previous == height or not _are_summarized(connection, previous, height):
+        return first_plan(connection, height, in_state_tree(current)), limit
+    each_block = summaries(connection, range(previous + 1, height + 1))
+    kept = {key: each.height for each in each_block for key in unpack_keys(each.keys)}
+    limit += EFFORT_OF_A_KEY * sum(not key.startswith(TOTALS) for key in kept)
+    if (base := base_of(connection, range(previous, height), previous)) is None:
+        return None, limit
+    changed = {*unpack_keys(base.pending), *in_state_tree(chain(written, current)), *kept}
+    lately = [key for key, at in kept.items() if at > (previous + height) // 2]
+    settled = changed.difference(current, lately)
+    if len(settled) < SETTLED_KEYS_MIN or len(changed) < PENDING_KEYS_MIN:
+        return TreePlan(base.tree, None, changed), limit
+    return TreePlan(base.tree, sorted(settled), changed - settled), limit
 
 
 def settle_all(connection: Connection, covered: range, height: int) -> None:
@@ -219,51 +265,3 @@ class _Versions:
     @cached_property
     def _derived(self) -> Derivation:
         return Derivations(self.connection).of_all(self.covered, self.height)
-
-
-def _next_tree(
-    connection: Connection,
-    covered: range,
-    height: int,
-    base: Base,
-    changed: set[bytes],
-    changing: set[bytes],
-) -> tuple[int | None, Collection[bytes]]:
-    """Adds the keys that have settled to a tree. Returns its first height and the pending keys."""
-    first = None if base.tree is None else base.tree.first
-    if len(settled := changed - changing) < SETTLED_KEYS_MIN or len(changed) < PENDING_KEYS_MIN:
-        return first, changed
-    _store_leaves(connection, covered, height, base.tree, sorted(settled))
-    return height if first is None else first, changed - settled
-
-
-def _first_tree(
-    connection: Connection, covered: range, height: int
-) -> tuple[int | None, Collection[bytes]]:
-    """Does the same for a checkpoint that follows none, from its whole state."""
-    if height == 0:  # a replay must not read the keys of all later heights
-        for summary in summaries(connection, range(1)):
-            return None, unpack_keys(summary.keys)
-    keys = all_tree_keys(connection)
-    if len(first := list(islice(keys, PENDING_KEYS_MIN))) < PENDING_KEYS_MIN:
-        return None, first
-    _logger.info("storing the state tree of block %d, for proofs of the past", height)
-    _store_leaves(connection, covered, height, None, chain(first, keys))
-    return height, ()
-
-
-def _store_leaves(
-    connection: Connection,
-    covered: range,
-    height: int,
-    tree: StoredTree | None,
-    keys: Iterable[bytes],
-) -> None:
-    def changes() -> Iterator[Change]:
-        for page in lookups.pages_of(keys):
-            for key, raw in lookups.values_at(connection, page, covered, height).items():
-                if raw is not None or tree is not None:
-                    yield state_change(key, raw if isinstance(raw, bytes) else None)
-
-    with scratch_database() as scratch:
-        Buckets(connection, scratch).store(tree, changes(), height)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from typing import Final, NamedTuple, TypeAlias
 
-from sqlalchemy import Connection, delete, func, select, update
+from sqlalchemy import Connection, func, select
 
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.database import bulk, schema
@@ -26,7 +26,6 @@ from twinledger.mirror.database.versions.summaries import Division, divide, undi
 Transactions: TypeAlias = Callable[[], AbstractContextManager[Connection]]
 Progress: TypeAlias = Callable[[str, int, int], None]
 
-_CHECKPOINTS: Final = schema.version_checkpoints.c
 _VERSIONS: Final = schema.record_versions.c
 _BLOCKS: Final = schema.blocks.c
 _RANGES: Final = schema.version_ranges.c
@@ -55,26 +54,7 @@ def compact(transaction: Transactions, progress: Progress) -> Compacted:
                 for rows, differs in _compact_to_checkpoint(connection, scratch):
                     result = Compacted(*map(sum, zip(result, (1, rows, differs), strict=True)))
                     progress("Compacting blocks", result.blocks, total)
-    store_trees(transaction, progress)
     return result
-
-
-def forget_trees(connection: Connection) -> None:
-    """Removes the stored trees. Proofs are slow until `store_trees` has made them again."""
-    connection.execute(delete(schema.tree_pages))
-    connection.execute(update(schema.version_checkpoints).values(tree_from=None, pending=None))
-
-
-def store_trees(transaction: Transactions, progress: Progress) -> None:
-    """Stores the trees of the checkpoints that have none."""
-    is_covered = _CHECKPOINTS.height.between(_RANGES.first_height, _RANGES.last_height)
-    query = select(_CHECKPOINTS.height).where(_CHECKPOINTS.pending.is_(None), is_covered)
-    with transaction() as connection:
-        heights = sorted(connection.scalars(query))
-    for done, height in enumerate(heights):
-        progress("Storing trees", done, len(heights))
-        with transaction() as connection:
-            store_checkpoint(connection, height)
 
 
 def _list_keys(connection: Connection, scratch: sqlite3.Connection, progress: Progress) -> int:
@@ -107,7 +87,7 @@ def _compact_to_checkpoint(
     """Compacts the next consecutive heights. Yields each one's removed rows, and if it differed."""
     with typed_errors(SCRATCH_NAME):
         (height,) = scratch.execute("SELECT min(height) FROM heights").fetchone()
-    covered = next(each for each in lookups.covered_ranges(connection) if height in each)
+    covered = lookups.range_with(connection, height)
     effort, start = effort_at(connection, height - 1), last_passing(connection, covered, height - 1)
     last_rows = start.heights() if start.height == height - 1 else {}
     while (writes := _take_writes(connection, scratch, height)) is not None:

@@ -46,6 +46,11 @@ def covered_ranges(connection: Connection) -> list[range]:
     return [range(first, last + 1) for first, last in connection.execute(query)]
 
 
+def range_with(connection: Connection, height: int) -> range:
+    """Returns the covered range that has a height, or an empty one."""
+    return next((each for each in covered_ranges(connection) if height in each), range(0))
+
+
 def gaps(connection: Connection) -> list[range]:
     """Returns the heights of stored blocks that are not covered, ascending.
 

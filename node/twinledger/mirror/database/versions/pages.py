@@ -4,10 +4,10 @@ A page has the 16 subtrees four levels below its node. Its first row has them al
 only those that a checkpoint changed, until so many have gathered that it is stored whole again.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection
+from sqlalchemy import Connection, delete, func, select, true
 
 from twinledger.ledger.trees.state_proof import MAX_DEPTH
 from twinledger.ledger.trees.state_tree_page import INNER_SIZE, LEVELS, WIDTH
@@ -19,11 +19,15 @@ from twinledger.ledger.trees.subtrees import (
     differing_slots,
     encode_slots,
 )
-from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database import bulk
+from twinledger.mirror.database.schema import Values, tree_pages
 from twinledger.mirror.database.versions.lookups import for_keys, pages_of
 
 _ROWS_OF_A_PAGE_MAX: Final = 8
 _BYTES_OF_A_PAGE_MAX: Final = 1_200
+_ROWS_IN_A_STEP: Final = 20_000
+_AT_HEIGHT: Final = """SELECT 1 FROM wanted CROSS JOIN tree_pages
+    WHERE node = wanted.key AND height = ? LIMIT 1"""
 _ROWS: Final = """SELECT node, height, slots FROM wanted CROSS JOIN tree_pages
     WHERE node = wanted.key AND height <= ? AND height >= (
         SELECT whole_at FROM tree_pages WHERE node = wanted.key AND height BETWEEN ? AND ?
@@ -94,6 +98,27 @@ class ChangedSubtree:
             self._stored[node] = decode_slots(raw)
             if len(parts) < _ROWS_OF_A_PAGE_MAX and len(raw) < _BYTES_OF_A_PAGE_MAX:
                 self._whole_at[node] = whole_at
+
+
+def remove_pages(connection: Connection, tops: range, height: int) -> Iterator[None]:
+    """Removes the rows that an unfinished tree left at a height, and yields after each step.
+
+    Those of the top nodes show that there are any, so they go last.
+    """
+    pages = list(pages_of(map(_key_of, tops)))
+    if not any(for_keys(connection, keys, _AT_HEIGHT, (height,)) for keys in pages):
+        return
+    node, size = tree_pages.c.node, len(pages[0][0])
+    is_top = (func.length(node) == size) & node.between(pages[0][0], pages[-1][-1])
+    below = delete(tree_pages).where(tree_pages.c.height == height, ~is_top)
+    start: bytes | None = b""
+    while start is not None:  # no index has the height first
+        later = select(node).where(node > start).order_by(node)
+        stop = connection.scalar(later.offset(_ROWS_IN_A_STEP).limit(1))
+        connection.execute(below.where(node > start, true() if stop is None else node <= stop))
+        start = stop
+        yield
+    bulk.delete(connection, tree_pages, [(_key_of(top), height) for top in tops])
 
 
 def _key_of(node: int) -> bytes:

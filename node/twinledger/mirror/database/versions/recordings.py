@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import groupby, repeat
+from itertools import chain, groupby, repeat
 from operator import itemgetter
 from typing import Final
 
@@ -71,10 +71,14 @@ def last_passing_writes(connection: Connection, heights: range) -> dict[bytes, i
     """Returns the height of the last passing version of each key, or raises DATA_DAMAGED."""
     written: dict[bytes, int] = {}
     for summary in summaries(connection, heights):
-        with reading_block(summary.height):
-            for each in recordings(connection, summary):
-                written.update(zip(each.keys, repeat(summary.height)))
+        written.update(zip(passing_keys(connection, summary), repeat(summary.height)))
     return written
+
+
+def passing_keys(connection: Connection, summary: Summary) -> list[bytes]:
+    """Returns the keys that got a passing version in a block, or raises DATA_DAMAGED."""
+    with reading_block(summary.height):
+        return list(chain.from_iterable([each.keys for each in recordings(connection, summary)]))
 
 
 @contextmanager

@@ -133,14 +133,14 @@ def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[
 
 def _count_new(hours: Sequence[bytes], writes: Writes) -> tuple[int, int]:
     """Returns about how many of the written hours are new, and how many of their series."""
-    new_hours = new_series = 0
+    new_hours, samples = 0, dict[bytes, int]()
     for key in hours:
         hour = PeriodRecord.decode(writes[key] or b"")
         if hour.first_version == hour.last_version:
             new_hours += 1
-            raw = writes.get(TELEMETRY + key[len(TOTALS) : key.rindex(b"/")])
-            new_series += raw is not None and SeriesSpan.decode(raw).samples == hour.samples
-    return new_hours, new_series
+            samples[key[len(TOTALS) : key.rindex(b"/")]] = hour.samples
+    spans = [(writes.get(TELEMETRY + series), count) for series, count in samples.items()]
+    return new_hours, sum([SeriesSpan.decode(raw).samples == count for raw, count in spans if raw])
 
 
 def summaries(connection: Connection, heights: range) -> Iterator[Summary]:
@@ -167,4 +167,4 @@ def unpack_keys(packed: bytes) -> list[bytes]:
     try:
         return zlib.decompress(packed).split(b"\0") if packed else []
     except (zlib.error, TypeError):
-        raise LedgerError(Code.DATA_DAMAGED, "a list of keys") from None
+        raise LedgerError(Code.DATA_DAMAGED, "the stored lists of keys") from None
