@@ -99,8 +99,10 @@ class Follower:
                 await self.ledger()
                 await self.tracker.wait_until_caught_up()
         except TimeoutError:
-            code = Code.CONNECTION_LOST if self._ledger is None else Code.MIRROR_NOT_READY
-            raise LedgerError(code, "the mirror is starting") from None
+            detail = "the mirror is starting"
+            if self._ledger is None:
+                raise LedgerError(Code.CONNECTION_LOST, detail) from None
+            raise self.progress.not_ready(detail) from None
 
     async def wait_beyond(self, height: int) -> int:
         """Waits until the mirror serves a greater height, and returns that height."""

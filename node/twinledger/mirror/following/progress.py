@@ -56,6 +56,7 @@ class Progress:
         errors: The number of attempts that have failed since it started.
         past: How much of its past it can prove; None until that is known.
         growth: How fast its database grows; None likewise.
+        missed_blocks: Whether it is not caught up because it has had to execute missed blocks.
     """
 
     phase: Phase = Phase.STARTING
@@ -68,6 +69,15 @@ class Progress:
     errors: int = 0
     past: PastReport | None = None
     growth: Growth | None = None
+    missed_blocks: bool = False
+
+    def not_ready(self, detail: str = "") -> LedgerError:
+        """Returns the error for a request that needs a mirror which has caught up."""
+        if not self.missed_blocks:
+            return LedgerError(Code.MIRROR_NOT_READY, detail)
+        detail = f"it has reached block {self.height} of {self.certified_height}"
+        message = f"The mirror is catching up on blocks that it missed: {detail}."
+        return LedgerError(Code.MIRROR_NOT_READY, detail, message=message)
 
     @property
     def lag(self) -> int | None:
@@ -246,7 +256,8 @@ class Tracker:
         caught_up = height is not None and self._goal is not None and height >= self._goal
         self._is_behind &= not caught_up
         has_changed = (height, caught_up) != (previous, self.progress.caught_up)
-        self.progress = replace(progress, caught_up=caught_up)
+        missed_blocks = self._is_behind and height is not None
+        self.progress = replace(progress, caught_up=caught_up, missed_blocks=missed_blocks)
         if previous is None and height is not None:
             self.has_new_state.set()
         if has_changed:

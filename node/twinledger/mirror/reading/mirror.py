@@ -144,7 +144,7 @@ class Mirror:
     async def require_ready(self) -> None:
         """Raises unless the mirror has caught up with its node, and a query is answered now."""
         if not self.follower.progress.caught_up:
-            raise LedgerError(Code.MIRROR_NOT_READY)
+            raise self.follower.progress.not_ready()
         await self.ask(self.follower.identity, lambda _view: None)
 
     def close(self) -> None:

@@ -16,7 +16,7 @@ from twinledger.client import operations
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.reading import concurrency_limiter, twins
 from twinledger.mirror.reading.mirror import THREADS, Mirror
 from twinledger.mirror.reading.view import View
@@ -67,6 +67,27 @@ def test_a_mirror_that_has_caught_up_is_not_ready_while_its_database_is_down(mir
     down = Database.open("postgresql://127.0.0.1:1/ledger")
     with closing(down), refused(Code.DATABASE_UNAVAILABLE):
         require_ready(down, caught_up=True)
+
+
+def test_only_a_mirror_that_executes_missed_blocks_says_that_it_catches_up(mirrored: Mirrored):
+    def refusal() -> str:
+        follower: Any = SimpleNamespace(identity="utility/admin", progress=tracker.progress)
+        with (
+            closing(Mirror(mirrored.database, follower)) as mirror,
+            pytest.raises(LedgerError) as it,
+        ):
+            asyncio.run(mirror.require_ready())
+        assert it.value.code is Code.MIRROR_NOT_READY
+        return it.value.message
+
+    tracker: Any = Tracker()
+    tracker.note_position(SimpleNamespace(height=3, newest=None))
+    tracker.note_head(9)
+    assert refusal() == LedgerError(Code.MIRROR_NOT_READY).message
+    tracker.note_behind()
+    assert "catching up on blocks that it missed: it has reached block 3 of 9" in refusal()
+    tracker.note_position(SimpleNamespace(height=None, newest=None))
+    assert refusal() == LedgerError(Code.MIRROR_NOT_READY).message
 
 
 def test_a_grant_ends_by_the_clock_although_no_block_is_made(mirrored: Mirrored):
