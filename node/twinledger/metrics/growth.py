@@ -1,8 +1,8 @@
 """Measures how fast a store grows, when its disk will be full, and who writes most.
 
-A rate runs from the lowest reading of the last day to the newest. So a nightly import counts, and
-space that pruning has freed does not hide the growth after it. The readings are kept in a small
-file, which is only advice: without it, measuring starts over.
+A rate spans the last day, so a nightly import counts. Sizes also fall: again and again through
+compactions, which offsets growth, or once through pruning, which must not hide it. The readings are
+kept in a small file, which is only advice: without it, measuring starts over.
 """
 
 import json
@@ -10,6 +10,7 @@ import logging
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -23,8 +24,12 @@ WRITERS_NAMED: Final = 5
 _DAY_S: Final = 86_400
 _SPAN_S_MIN: Final = 600
 _READINGS_MAX: Final = 600
+_RATE_MAX: Final = (1 << 63) - 1
 _WRITERS_KEPT: Final = 1000
 _HALF_LIFE_S: Final = _DAY_S / 2
+
+_Points = Sequence[tuple[int, int]]
+"""Times in seconds, each with a size in bytes."""
 
 _logger = logging.getLogger(__name__)
 
@@ -106,13 +111,61 @@ class GrowthLog:
 
 
 def _count(number: int) -> int:
-    if not 0 <= number < 1 << 55:  # so that a rate fits 64 bits
+    if not 0 <= number < 1 << 55:
         raise ValueError(number)
     return int(number)
 
 
-def _rate(points: Sequence[tuple[int, int]]) -> tuple[int | None, int]:
-    """Returns the bytes a day since the lowest point, unless that is too recent, and its age."""
-    (first_s, lowest), (last_s, newest) = min(points, key=lambda each: each[1]), points[-1]
-    span_s = max(0, last_s - first_s)
-    return (None if span_s < _SPAN_S_MIN else (newest - lowest) * _DAY_S // span_s), span_s
+def _rate(points: _Points) -> tuple[int | None, int]:
+    """Returns the bytes a day, unless the time behind them is too short, and that time."""
+    points = _without_lasting_drops(points)
+    per_s, span_s = _trend(points), max(0, points[-1][0] - points[0][0])
+    return None if per_s is None else min(max(0, round(per_s * _DAY_S)), _RATE_MAX), span_s
+
+
+def _falls(points: _Points) -> list[tuple[int, int]]:
+    """Returns the indexes of the peak and the trough of each run of falling sizes."""
+    falls: list[tuple[int, int]] = []
+    for index in range(1, len(points)):
+        if points[index][1] < points[index - 1][1]:
+            goes_on = falls and falls[-1][1] == index - 1
+            falls.append((falls.pop()[0] if goes_on else index - 1, index))
+    return falls
+
+
+def _without_lasting_drops(points: _Points) -> _Points:
+    """Cuts out each fall whose middle is below all earlier sizes and above all later ones."""
+    sizes = [size for _, size in points]
+    lowest, highest = [*accumulate(sizes, min)], [*accumulate(reversed(sizes), max)][::-1]
+    for peak, trough in reversed(_falls(points)):
+        if lowest[peak] > (sizes[peak] + sizes[trough]) / 2 > highest[trough]:
+            took_s, freed = points[trough][0] - points[peak][0], sizes[peak] - sizes[trough]
+            later = ((time_s - took_s, size + freed) for time_s, size in points[trough:])
+            points = [*points[:peak], *later]
+    return points
+
+
+def _trend(points: _Points) -> float | None:
+    """Returns the bytes a second, or None if the time is too short.
+
+    The first and the last point may lie anywhere on a sawtooth, so their difference is off by up to
+    the deepest fall. Within that margin, the deep falls decide.
+    """
+    if (span_s := points[-1][0] - points[0][0]) < _SPAN_S_MIN:
+        return None
+    net = _slope(points[0], points[-1])
+    depths = {(peak, low): points[peak][1] - points[low][1] for peak, low in _falls(points)}
+    if not depths:
+        return net
+    deepest = max(depths.values())
+    (peak, trough), *later = (fall for fall, depth in depths.items() if 2 * depth >= deepest)
+    if later:
+        trend = max(_slope(points[trough], points[later[-1][1]]), net - deepest / span_s)
+    else:  # one side has the rise of a passing file, or the recovery from a dip
+        sides = _trend(points[: peak + 1]), _trend(points[trough:])
+        trend = max(min((each for each in sides if each is not None), default=net), net)
+    return min(trend, net + deepest / span_s)
+
+
+def _slope(first: tuple[int, int], last: tuple[int, int]) -> float:
+    return (last[1] - first[1]) / max(1, last[0] - first[0])

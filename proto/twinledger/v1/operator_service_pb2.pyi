@@ -413,9 +413,9 @@ class Growth(google.protobuf.message.Message):
     stored_bytes: builtins.int
     """The size of its log, chain and heads at the newest reading; absent before the first."""
     bytes_per_day: builtins.int
-    """Their growth since the lowest reading of the last day; absent until that is ten minutes old."""
+    """Their growth over the last day, apart from a single drop; absent in the first ten minutes."""
     measured_s: builtins.int
-    """The seconds between those two readings."""
+    """The seconds over which that was measured."""
     days_until_full: builtins.float
     """The days until it refuses writes, at that rate or at the rate at which its disk fills if that
     is higher. Absent if that is unknown, or nothing grows.

@@ -18,11 +18,46 @@ def after(folder: Path, *readings: tuple[int, int, int | None]) -> Growth:
     return GrowthLog(folder, "a").growth()
 
 
-def test_a_rate_needs_ten_minutes_and_is_measured_anew_after_pruning(tmp_path: Path):
+def test_a_rate_needs_ten_minutes_and_goes_on_after_pruning(tmp_path: Path):
     assert after(tmp_path, (0, 100, 490), (300, 101, 489)) == Growth(101, None, 300)
     assert after(tmp_path, (HOUR, 110, 480)) == Growth(110, 240, HOUR, 2.0)
-    assert after(tmp_path, (2 * HOUR, 10, 725)) == Growth(10)
-    assert after(tmp_path, (3 * HOUR, 15, 720)) == Growth(15, 120, HOUR, 6.0)
+    assert after(tmp_path, (2 * HOUR, 10, 960)) == Growth(10, 240, HOUR, 4.0)
+    assert after(tmp_path, (3 * HOUR, 20, 950)) == Growth(20, 240, 2 * HOUR, 950 / 240)
+
+
+SHAPES = {
+    "steady": lambda _: 0,
+    "sawtooth": lambda step: step % 17 * 5_000,
+    "slow sawtooth": lambda step: step % 100 * 1_000,
+    "large drop": lambda step: -(10**7) * (step > 300),
+    "small drop": lambda step: -9_000 * (step > 300),
+    "slow drop": lambda step: -(10**6) * min(max(step - 300, 0), 5),
+    "two drops": lambda step: -(10**7) * ((step > 300) + (step > 330)),
+    "drop in a sawtooth": lambda step: step % 17 * 500 - 10**7 * (step > 300),
+    "dip": lambda step: -(10**6) * (step == 300),
+    "passing file": lambda step: 10**6 * (200 < step < 220),
+}
+
+
+@pytest.mark.parametrize("per_step", [0, 100])
+@pytest.mark.parametrize("shape", SHAPES)
+def test_falling_sizes_neither_hide_growth_nor_add_to_it(tmp_path: Path, shape: str, per_step: int):
+    log = GrowthLog(tmp_path, "a")
+    for step in range(350):
+        size = 10**8 + step * per_step + SHAPES[shape](step)
+        log.note(Reading(step * 300, size, 10**9 - size))
+        if step > 288:
+            growth = log.growth()
+            of_disk = (10**9 - size) / (growth.days_until_full or float("inf"))
+            assert [growth.bytes_per_day, of_disk] == pytest.approx([288 * per_step] * 2, abs=600)
+
+
+def test_an_import_counts_at_once_and_for_a_day_among_compactions(tmp_path: Path):
+    log = GrowthLog(tmp_path, "a")
+    for hour in range(54):
+        log.note(Reading(hour * HOUR, hour % 5 * 100 + 10**6 * (hour >= 30), None))
+        if hour >= 30:
+            assert log.growth().bytes_per_day == pytest.approx(10**6, rel=0.01)
 
 
 def test_it_spans_a_long_stop_forgets_older_days_and_survives_a_clock_set_back(tmp_path: Path):

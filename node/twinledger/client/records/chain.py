@@ -213,8 +213,8 @@ class Growth:
 
     Attributes:
         stored_bytes: Its size at the newest reading.
-        bytes_per_day: Its growth since the lowest reading of the last day.
-        measured_s: The seconds between those two readings.
+        bytes_per_day: Its growth over the last day, apart from a single drop.
+        measured_s: The seconds over which that was measured.
         days_until_full: The days until its disk is full; also None if nothing grows.
         writers: The identities that wrote most, each with its estimated share from 0 to 1. Only
             admins and auditors get them.

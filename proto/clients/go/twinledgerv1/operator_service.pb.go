@@ -885,9 +885,9 @@ type Growth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The size of its log, chain and heads at the newest reading; absent before the first.
 	StoredBytes *uint64 `protobuf:"varint,1,opt,name=stored_bytes,json=storedBytes,proto3,oneof" json:"stored_bytes,omitempty"`
-	// Their growth since the lowest reading of the last day; absent until that is ten minutes old.
+	// Their growth over the last day, apart from a single drop; absent in the first ten minutes.
 	BytesPerDay *uint64 `protobuf:"varint,2,opt,name=bytes_per_day,json=bytesPerDay,proto3,oneof" json:"bytes_per_day,omitempty"`
-	// The seconds between those two readings.
+	// The seconds over which that was measured.
 	MeasuredS uint64 `protobuf:"varint,3,opt,name=measured_s,json=measuredS,proto3" json:"measured_s,omitempty"`
 	// The days until it refuses writes, at that rate or at the rate at which its disk fills if that
 	// is higher. Absent if that is unknown, or nothing grows.

@@ -510,14 +510,14 @@ export type Growth = Message<"twinledger.v1.Growth"> & {
   storedBytes?: bigint | undefined;
 
   /**
-   * Their growth since the lowest reading of the last day; absent until that is ten minutes old.
+   * Their growth over the last day, apart from a single drop; absent in the first ten minutes.
    *
    * @generated from field: optional uint64 bytes_per_day = 2;
    */
   bytesPerDay?: bigint | undefined;
 
   /**
-   * The seconds between those two readings.
+   * The seconds over which that was measured.
    *
    * @generated from field: uint64 measured_s = 3;
    */
