@@ -12,9 +12,10 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Timestamp, connect
 from twinledger.client.exporting import sample_windows
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.series.filled_hours import hours_where
+from twinledger.client.reading.series.filled_hours import filled_hours
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.twins.series.range_totals import covering_keys
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
@@ -120,11 +121,10 @@ async def test_neither_a_withdrawal_nor_a_write_during_the_search_hides_an_hour(
         await create(ledger, "busy", times_us)
         await ledger.twins.withdraw("busy", "kwh", Timestamp(withdrawn_us), reason="a test")
         query = ledger._reads, "busy", "kwh", range(START, MONTHS[1])
-        hours = hours_where(*query)
+        hours = filled_hours(*query)
         first = await anext(hours)  # the days have been read, but not their later hours
         await ledger.twins.record("busy", {"kwh": [(DAYS[7] + 1, 2.5)]})
         assert [first.from_us, *[each.from_us async for each in hours]] == times_us
-        assert [it.from_us async for it in hours_where(*query, backwards=True)] == times_us[::-1]
 
 
 @looped
@@ -135,7 +135,32 @@ async def test_a_node_that_ignores_named_periods_gives_the_same_samples(proxy, m
 
     monkeypatch.setattr(PlainReads, "totals", without_periods)
     async with connected(proxy, verify=False) as ledger:
-        assert (await ledger.twins.samples("daily", "kwh")).times_us == TIMES["daily"]
+        for end_us, calls in ((MONTHS[3], 15), (DAYS[15], 2)):
+            counts = counted(proxy)
+            samples = await ledger.twins.samples("daily", "kwh", START, end_us)
+            assert samples.times_us == [each for each in TIMES["daily"] if each < end_us]
+            assert len(counts) <= calls
+            assert sum(counts) <= calls + (end_us - START) // HOUR_US  # no hour is read twice
+        months = covering_keys("daily", "kwh", START, MONTHS[6], hourly=False)
+        assert [it.count for it in await ledger._reads.period_totals(months)] == [
+            31,
+            29,
+            31,
+            0,
+            0,
+            0,
+        ]
+
+
+@pytest.mark.parametrize("verify", [True, False])
+@looped
+async def test_a_week_takes_one_call_and_its_corrections_read_only_the_days(proxy, verify):
+    query = "hourly", "kwh", START, START + 7 * DAY_US
+    async with connected(proxy, verify) as ledger:
+        counts = counted(proxy)
+        await ledger.twins.samples(*query)
+        await ledger.twins.corrections(*query)
+    assert [*filter(None, counts)] == [7 * 24, 7]
 
 
 @looped

@@ -15,7 +15,8 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
-from twinledger.client.reading.series.filled_hours import hour_of, hours_where
+from twinledger.client.reading.series.corrected_hours import hours_where
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room

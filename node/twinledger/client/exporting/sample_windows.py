@@ -14,7 +14,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.exporting.spool import SpooledTwin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import SeriesHour
-from twinledger.client.reading.series.filled_hours import hours_where
+from twinledger.client.reading.series.filled_hours import filled_hours
 from twinledger.client.reading.series.recorded_samples import samples_of_hours
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
@@ -90,9 +90,8 @@ class SampleWindows:
         return min(totals.count + totals.corrections, len(times_us) // HOUR_US)
 
     async def _hours(self, series: str, times_us: range) -> list[Totals]:
-        query = self._reads, self._twin_id, series, times_us
-        hours = hours_where(*query, lambda it: 0 < it.first_version <= self._version)
-        return [each async for each in hours]
+        hours = filled_hours(self._reads, self._twin_id, series, times_us)
+        return [each async for each in hours if each.first_version <= self._version]
 
     async def _of_each(
         self, read: Callable[[str, range], Awaitable[Result]], numbers: range

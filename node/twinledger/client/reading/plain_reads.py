@@ -52,6 +52,15 @@ else:
     streams = deferred("twinledger.client.reading.streams")
 
 
+def _range_of(
+    keys: Sequence[TotalsKey], *, hourly: bool = False
+) -> twin_service_pb2.GetTotalsRequest:
+    twin_id, series, (from_us, _, _) = keys[0]
+    return twin_service_pb2.GetTotalsRequest(
+        twin_id=twin_id, series=series, from_us=from_us, to_us=keys[-1].period.to_us, hourly=hourly
+    )
+
+
 class PlainReads:
     """Reads that return a node's answers without proof."""
 
@@ -157,27 +166,25 @@ class PlainReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
+    async def periods_or_whole(self, keys: Sequence[TotalsKey]) -> list[Totals]:
+        """Returns what `period_totals` does; from a node of 1.1.0 or earlier, their whole range."""
+        request = _range_of(keys)
+        request.periods.extend(key.period.name for key in keys)
+        return await self.totals(request, None)
+
     async def period_totals(self, keys: Sequence[TotalsKey]) -> list[Totals]:
         """Returns the totals of up to a page of periods of one series, given oldest first."""
-        twin_id, series, (from_us, _, _) = keys[0]
-        periods, to_us = [key.period for key in keys], keys[-1].period.to_us
-        request = partial(
-            twin_service_pb2.GetTotalsRequest,
-            twin_id=twin_id,
-            series=series,
-            from_us=from_us,
-            to_us=to_us,
-        )
-        if to_us - from_us == len(keys) * HOUR_US:
-            return await self.totals(request(hourly=True), None)
-        answers = await self.totals(request(periods=[each.name for each in periods]), None)
+        periods, hourly = [key.period for key in keys], _range_of(keys, hourly=True)
+        length_us = hourly.to_us - hourly.from_us
+        if length_us == len(keys) * HOUR_US:
+            return await self.totals(hourly, None)
+        answers = await self.periods_or_whole(keys)
         if len(answers) == len(keys):
             return answers
-        # A node of release 1.1.0 or earlier has answered for the whole range.
         if not any(each.first_version for each in answers):
             return [Totals(each.from_us, each.to_us) for each in periods]
-        if to_us - from_us <= min(PERIODS_MAX * HOUR_US, len(keys) * DAY_US):
-            hours = {it.from_us: it for it in await self.totals(request(hourly=True), None)}
+        if length_us <= min(PERIODS_MAX * HOUR_US, len(keys) * DAY_US):
+            hours = {it.from_us: it for it in await self.totals(hourly, None)}
             starts_us = (range(each.from_us, each.to_us, HOUR_US) for each in periods)
             return [combined([hours[it] for it in each]) for each in starts_us]
         middle = len(keys) // 2

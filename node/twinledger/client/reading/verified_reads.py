@@ -251,6 +251,8 @@ class VerifiedReads:
             await verified_access.twin_version(self._light, keys[0].twin_id, timeout_seconds)
         return periods
 
+    periods_or_whole = period_totals  # nodes of every release prove each period
+
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
     ) -> Trace:

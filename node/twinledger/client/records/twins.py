@@ -1,9 +1,9 @@
 """Twins, their updates and traces of their relationships, as reads return them."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.content import OpenedContent
@@ -101,8 +101,20 @@ def _series(message: twin_service_pb2.Series) -> Series:
 
 def totals_from_message(message: twin_service_pb2.Totals) -> Totals:
     """Converts the protobuf message."""
-    content = {each.name: getattr(message, each.name) for each in fields(Totals)}
-    return Totals(**content | {name: from_message(content[name]) for name in ("min", "max")})
+    return Totals(
+        message.from_us,
+        message.to_us,
+        message.count,
+        message.numbers,
+        cast("float | None", from_message(message.min)),
+        cast("float | None", from_message(message.max)),
+        message.sum,
+        message.first_version,
+        message.last_version,
+        message.digest,
+        message.corrections,
+        message.revisions,
+    )
 
 
 def sample_changes(message: telemetry_pb2.CorrectSamples) -> tuple[SampleChange, ...]:

@@ -221,8 +221,20 @@ _LEAF_MESSAGES: Final[dict[str, Callable[[Any], object]]] = {
 
 def totals_message(totals: Totals) -> twin_service_pb2.Totals:
     """Renders totals."""
-    fields = asdict(totals) | {"min": to_wire(totals.min), "max": to_wire(totals.max)}
-    return twin_service_pb2.Totals(**fields)
+    return twin_service_pb2.Totals(
+        from_us=totals.from_us,
+        to_us=totals.to_us,
+        count=totals.count,
+        numbers=totals.numbers,
+        min=to_wire(totals.min),
+        max=to_wire(totals.max),
+        sum=totals.sum,
+        first_version=totals.first_version,
+        last_version=totals.last_version,
+        digest=totals.digest,
+        corrections=totals.corrections,
+        revisions=totals.revisions,
+    )
 
 
 def origin_message(origin: Origin) -> twin_service_pb2.Origin:

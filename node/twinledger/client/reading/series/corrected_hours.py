@@ -1,16 +1,22 @@
-"""Reads the corrections of a series. The proven counts in its totals show that none is missing."""
+"""Searches a series for single hours, such as the corrected ones, and reads their corrections.
 
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+Totals count the corrections of each month, day and hour. So the search descends only where there
+are some, and the proven counts show that none is missing.
+"""
+
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.client.reading.series.filled_hours import hours_where
+from twinledger.client.reading.series.filled_hours import STRIDE_US, hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.twins.series.corrections import Correction, correction_key
-from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals, covering_keys, of_periods
+from twinledger.twins.series.rollup import parts_of
 from twinledger.twins.series.totals import TotalsKey, periods_at, sample_bytes
 
 SeriesHour: TypeAlias = tuple[str, int]
@@ -22,6 +28,41 @@ _RECORDS_PER_CALL: Final = 200
 def hour_key(twin_id: str, series: str, time_us: int) -> TotalsKey:
     """Returns the key of the totals of a time's hour."""
     return TotalsKey(TwinId(twin_id), series, periods_at(time_us)[-1])
+
+
+async def hours_where(
+    reads: Reads,
+    twin_id: str,
+    series: str,
+    times_us: range,
+    has_any: Callable[[Totals], int],
+    *,
+    backwards: bool = False,
+) -> AsyncGenerator[Totals, None]:
+    """Yields the hours that meet a range of times and have what `has_any` counts, in order.
+
+    It reads nothing ahead. To get all hours with samples, `filled_hours` needs fewer calls.
+    """
+    step = -1 if backwards else 1
+
+    async def among(keys: Sequence[TotalsKey]) -> AsyncGenerator[Totals, None]:
+        records = await reads.state_records([key.encode() for key in keys])
+        for key, totals in [*zip(keys, of_periods(keys, records.get), strict=True)][::step]:
+            if has_any(totals) and key.period.is_hour:
+                yield totals
+            elif has_any(totals):
+                parts = [key._replace(period=each) for each in parts_of(key.period)]
+                async with aclosing(among(parts)) as inner:
+                    async for hour in inner:
+                        yield hour
+
+    end_us = hour_of(times_us.stop - 1) + HOUR_US if times_us else 0
+    for from_us in range(hour_of(max(times_us.start, 0)), end_us, STRIDE_US)[::step]:
+        to_us = min(from_us + STRIDE_US, end_us)
+        periods = covering_keys(twin_id, series, from_us, to_us, hourly=False)
+        async with aclosing(among(periods)) as hours:
+            async for each in hours:
+                yield each
 
 
 async def corrections_of_hours(

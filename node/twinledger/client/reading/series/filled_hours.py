@@ -1,6 +1,6 @@
 """Finds the hours of a series that have samples or corrections, without reading the empty ones.
 
-The search descends from months to days to hours, and only into periods that have what is wanted.
+The search descends from months to days to hours, and only into periods that were ever filled.
 Most series keep a schedule, so it first reads the parts that were filled in the periods before.
 If their samples add up to those of the whole period, its other parts are proven to be empty.
 """
@@ -15,24 +15,22 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.twins.series.range_totals import Totals, check_range, covering_keys
+from twinledger.twins.series.rollup import parts_of
 from twinledger.twins.series.totals import TotalsKey, periods_at
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 STRIDE_US: Final = 10_000 * DAY_US
 """So long a range has fewer periods than one page."""
 _PAGE_US: Final = PAGE_SIZE * HOUR_US
-_SHORT_US: Final = 3 * DAY_US
-"""The hours of so short a range cost less than a further call."""
+_SHORT_US: Final = 8 * DAY_US
+"""The hours of so short a range cost about as much as a search."""
 _FIRST_BATCH: Final = 3
 _BATCH: Final = 100
 """So many periods are divided at once; fewer at first, when the schedule is not known."""
 _FEW_STEPS: Final = 31
 """So many steps of a calendar are read one by one, however empty they are."""
 
-HasAny = Callable[[Totals], int]
-"""Whether a period has what is wanted. If one has, then so have its day and its month."""
-
-ever_filled: Final[HasAny] = attrgetter("first_version")
+ever_filled: Final[Callable[[Totals], int]] = attrgetter("first_version")
 """Also true of a period whose samples were all withdrawn."""
 
 
@@ -41,40 +39,44 @@ def hour_of(time_us: int) -> int:
     return time_us - time_us % HOUR_US
 
 
-async def hours_where(
-    reads: Reads,
-    twin_id: str,
-    series: str,
-    times_us: range,
-    has_any: HasAny = ever_filled,
-    *,
-    backwards: bool = False,
+async def filled_hours(
+    reads: Reads, twin_id: str, series: str, times_us: range
 ) -> AsyncGenerator[Totals, None]:
-    """Yields the hours that meet a range of times and have what `has_any` counts, in order."""
-    step = -1 if backwards else 1
-    end_us = hour_of(times_us.stop - 1) + HOUR_US if times_us else 0
-    for from_us in range(hour_of(max(times_us.start, 0)), end_us, STRIDE_US)[::step]:
-        to_us = min(from_us + STRIDE_US, end_us)
-        keys = covering_keys(twin_id, series, from_us, to_us, hourly=to_us - from_us <= _SHORT_US)
+    """Yields the hours that ever had samples in a range of whole hours, in order."""
+    for from_us in range(times_us.start, times_us.stop, STRIDE_US):
+        stride_us = range(from_us, min(from_us + STRIDE_US, times_us.stop))
+        async for page in _search(reads, twin_id, series, stride_us, _SHORT_US):
+            for hour in filter(ever_filled, page):
+                yield hour
+
+
+async def _search(
+    reads: Reads, twin_id: str, series: str, times_us: range, short_us: int
+) -> AsyncGenerator[list[Totals], None]:
+    """Yields pages of hours that include all filled ones. Up to `short_us` are read at once."""
+    if len(times_us) <= short_us:
+        yield await _hours(reads, twin_id, series, times_us)
+        return
+    keys = covering_keys(twin_id, series, times_us.start, times_us.stop, hourly=False)
+    if len(keys) == 1:  # the answer for one month would not show whether the node is an older one
+        keys = [keys[0]._replace(period=each) for each in parts_of(keys[0].period)]
+    periods = await reads.periods_or_whole(keys)
+    if not (months := [*filter(ever_filled, periods)]):
+        return
+    if len(periods) < len(keys):  # an older node would need a call for each month and day
+        size = hour_of(len(times_us) // 2 + HOUR_US - 1) if len(times_us) > _PAGE_US else _PAGE_US
+    elif all(each.count * HOUR_US >= each.to_us - each.from_us for each in periods):
+        size = _PAGE_US
+    else:
         to_days, to_hours = (_Divider(reads, keys[0], each) for each in (DAY_US, HOUR_US))
-        periods = await reads.period_totals(keys)
-        if to_us - from_us > _SHORT_US and all(_is_dense(it) and has_any(it) for it in periods):
-            for start_us in range(from_us, to_us, _PAGE_US)[::step]:
-                page = await _hours(reads, twin_id, series, range(start_us, to_us)[:_PAGE_US])
-                for hour in [*filter(has_any, page)][::step]:
-                    yield hour
-            continue
-        months = [*filter(has_any, periods)][::step]
         while months:
-            days = [*filter(has_any, await to_days.take(months))][::step]
+            days = await to_days.take(months)
             while days:
-                for hour in [*filter(has_any, await to_hours.take(days))][::step]:
-                    yield hour
-
-
-def _is_dense(period: Totals) -> bool:
-    """Returns whether a period has no fewer samples than hours, and no correction to search for."""
-    return period.count * HOUR_US >= period.to_us - period.from_us and not period.revisions
+                yield await to_hours.take(days)
+        return
+    for start in range(0, len(times_us), size):
+        async for page in _search(reads, twin_id, series, times_us[start:][:size], _PAGE_US):
+            yield page
 
 
 async def _hours(reads: Reads, twin_id: str, series: str, times_us: range) -> list[Totals]:
@@ -154,7 +156,7 @@ async def every_hour(
         if is_dense:
             page = await _hours(reads, twin_id, series, page_us)
         else:
-            filled = {it.from_us: it async for it in hours_where(reads, twin_id, series, page_us)}
+            filled = {it.from_us: it async for it in filled_hours(reads, twin_id, series, page_us)}
             page = [filled.get(each) or Totals(each, each + HOUR_US) for each in page_us]
         is_dense = 2 * sum(each.count > 0 for each in page) > len(page)
         yield page
@@ -184,7 +186,7 @@ async def _empty_steps(reads: Reads, steps: Sequence[GetTotalsRequest]) -> set[i
     (whole,) = await reads.totals(request, None)
     if whole.count + whole.corrections >= len(steps):
         return set()
-    filled_us = [each.from_us async for each in hours_where(reads, twin_id, series, times_us)]
+    filled_us = [each.from_us async for each in filled_hours(reads, twin_id, series, times_us)]
     return {
         each.from_us
         for each in steps

@@ -20,7 +20,7 @@ from twinledger.client.reading.series.corrected_hours import (
     corrections_of_hours,
     read_corrections,
 )
-from twinledger.client.reading.series.filled_hours import hour_of, hours_where
+from twinledger.client.reading.series.filled_hours import filled_hours, hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PAGE_SIZE, batch_values
@@ -64,7 +64,7 @@ async def read_samples(
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     times_us = range(numbers.start * HOUR_US, numbers.stop * HOUR_US)
     wanted = {
-        (series, it.from_us): it async for it in hours_where(reads, twin_id, series, times_us)
+        (series, it.from_us): it async for it in filled_hours(reads, twin_id, series, times_us)
     }
     samples = (await samples_of_hours(session, reads, twin_id, wanted, last_version))[0][series]
     is_wanted = [from_us <= each < to_us for each in samples.times_us]
