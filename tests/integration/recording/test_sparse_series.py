@@ -135,7 +135,7 @@ async def test_a_node_that_ignores_named_periods_gives_the_same_samples(proxy, m
 
     monkeypatch.setattr(PlainReads, "totals", without_periods)
     async with connected(proxy, verify=False) as ledger:
-        for end_us, calls in ((MONTHS[3], 15), (DAYS[15], 2)):
+        for end_us, calls in ((MONTHS[3], 15), (MONTHS[1], 3), (DAYS[15], 1)):
             counts = counted(proxy)
             samples = await ledger.twins.samples("daily", "kwh", START, end_us)
             assert samples.times_us == [each for each in TIMES["daily"] if each < end_us]

@@ -11,6 +11,7 @@ from operator import attrgetter
 from typing import Final
 
 from twinledger.client.reading import twin_requests
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -23,7 +24,7 @@ STRIDE_US: Final = 10_000 * DAY_US
 """So long a range has fewer periods than one page."""
 _PAGE_US: Final = PAGE_SIZE * HOUR_US
 _SHORT_US: Final = 8 * DAY_US
-"""The hours of so short a range cost about as much as a search."""
+"""Proving every hour of so short a range costs about as much as a search."""
 _FIRST_BATCH: Final = 3
 _BATCH: Final = 100
 """So many periods are divided at once; fewer at first, when the schedule is not known."""
@@ -43,9 +44,10 @@ async def filled_hours(
     reads: Reads, twin_id: str, series: str, times_us: range
 ) -> AsyncGenerator[Totals, None]:
     """Yields the hours that ever had samples in a range of whole hours, in order."""
+    short_us = _PAGE_US if isinstance(reads, PlainReads) else _SHORT_US
     for from_us in range(times_us.start, times_us.stop, STRIDE_US):
         stride_us = range(from_us, min(from_us + STRIDE_US, times_us.stop))
-        async for page in _search(reads, twin_id, series, stride_us, _SHORT_US):
+        async for page in _search(reads, twin_id, series, stride_us, short_us):
             for hour in filter(ever_filled, page):
                 yield hour
 
@@ -64,7 +66,7 @@ async def _search(
     if not (months := [*filter(ever_filled, periods)]):
         return
     if len(periods) < len(keys):  # an older node would need a call for each month and day
-        size = hour_of(len(times_us) // 2 + HOUR_US - 1) if len(times_us) > _PAGE_US else _PAGE_US
+        size = hour_of(len(times_us) // 2 + HOUR_US - 1)
     elif all(each.count * HOUR_US >= each.to_us - each.from_us for each in periods):
         size = _PAGE_US
     else:
