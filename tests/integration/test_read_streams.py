@@ -170,6 +170,36 @@ async def test_a_late_answer_on_a_stream_times_out_and_reaches_no_other_read(pro
         assert [(await ledger.twins.get("valve")).id for _ in range(3)] == ["valve"] * 3
 
 
+@pytest.mark.parametrize("hangs", [True, False])
+@looped
+async def test_a_read_goes_to_the_next_node_when_its_stream_hangs_or_breaks(proxy, hangs):
+    released, failed = threading.Event(), []
+
+    def fail(method, answer):
+        failed.append(method)
+        if not hangs:
+            proxy._server.stop(0)
+        return released.wait(60) and answer
+
+    with LyingNode(proxy.node, METHODS, read_streams=True) as second:
+        async with connected(proxy, second, verify=False) as ledger:
+            nodes = ledger._session.nodes
+            proxy, other = sorted(
+                (proxy, second), key=lambda it: it.address != nodes.current.address
+            )
+            await ledger.twins.get("valve")
+            proxy.lie = fail
+            try:
+                assert (await ledger.twins.get("pump")).id == "pump"
+            finally:
+                proxy.lie = honest
+                released.set()
+            assert nodes.current.address == other.address
+            assert failed == ["TwinService.GetTwinStream"]
+            nodes.demote(nodes.current)
+            assert [(await ledger.twins.get("valve")).id for _ in range(3)] == ["valve"] * 3
+
+
 @looped
 async def test_a_claim_on_a_stream_is_verified(proxy):
     def forge(method, answer):
