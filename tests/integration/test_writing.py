@@ -513,12 +513,18 @@ def test_a_stream_reads_nothing_for_fresh_values_and_once_for_a_backlog(plant, t
     asyncio.run(run())
 
 
-def test_samples_that_waited_long_since_the_previous_write_need_no_read(ledger, twin, monkeypatch):
+def test_a_stream_finds_what_another_wrote_since_its_own_last_write(plant, twin, monkeypatch):
     for name in ("THOROUGH_READS", "_FRESH_US", "_TRUST_SECONDS"):
         monkeypatch.setattr(time_checks, name, 0)
-    ledger.submit(ops.create_twin(twin), ops.record(twin, {"s": [(START_US, 0)]}))
-    monkeypatch.delattr(time_checks.TimeChecks, "_compare_all")
-    ledger.twins.record(twin, {"s": [(ledger.now_us - 1, 1)]})
+
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.connect() as other:
+            await ledger.submit(ops.create_twin(twin), ops.record(twin, {"s": [(START_US, 0)]}))
+            await other.twins.record(twin, samples := {"s": [(ledger.now_us, 1)]})
+            with pytest.warns(LedgerWarning, match="already has a sample"):
+                await ledger.twins.record(twin, samples)
+
+    asyncio.run(run())
 
 
 def test_filling_gaps_fetches_a_bounded_number_of_samples(ledger, twin, monkeypatch):

@@ -2,15 +2,21 @@
 
 The ledger's cost goes by series and send, and hardly by sample. The oldest rows of a wide plant are
 one or two of every series, which is the dearest choice. So if more is due than a round holds, the
-twins form a line, and each sends many rows in its turn. The line is bounded, because a twin looks
-silent to rules while it waits. Known properties and answers gain nothing by waiting, and join every
-round.
+twins form a line, and each sends many rows in its turn. Known properties and answers gain nothing
+by waiting, and get a share of every round.
+
+Rules must not notice the line. So a twin is *paced* if a rule compares a waiting property of it,
+relates it to another twin, or measures a duration that may soon end. A paced twin sends a little in
+every round, in the order of arrival.
 """
 
+import math
+import time
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from twinledger.client.internal.writing import SERIES, Needs
 from twinledger.connectors.readings import Kind, Row, twin_of
 from twinledger.connectors.store import Store
 from twinledger.connectors.turns import SUBJECTS_MAX, Turns, by_subject, in_order, in_step
@@ -24,6 +30,10 @@ _LINE_ROUNDS: Final = 20
 """The series share so many rounds, or one for each second that the outbox collects."""
 _TURN_SUBJECTS_MAX: Final = 320
 """A wider twin takes several turns: no transaction holds all its series anyway."""
+_MARGIN_SECONDS: Final = 60.0
+_MARGIN_PART: Final = 0.25
+"""A twin is paced once no more than so many seconds, or this part, of a duration is left."""
+_SECTIONS: Final[dict[str, str]] = {Kind.SAMPLE: SERIES, Kind.PROPERTY: "reported/"}
 
 
 class Backlog:
@@ -43,25 +53,50 @@ class Backlog:
         """The turns to come. Each has subjects of one twin."""
         self._taken: list[list[str]] = []
         """The turns of the latest round."""
+        self._paced = set[str]()
+        """The twins that stay paced until the next line is formed."""
+        self._span = _ROUND_ROWS_MAX
+        """How many arrivals fill a round."""
 
-    def next_rows(self, due_id: int) -> tuple[list[Row], bool]:
-        """Returns rows up to an id, and whether more may wait. It runs in the store's thread."""
-        paused, limits = self._turns.paused(), (_ROUND_ROWS_MAX, _ROUND_BYTES_MAX)
+    @property
+    def may_exist(self) -> bool:
+        """Whether the next round may have to choose among the rows."""
+        status = self._store.status
+        return bool(self._line or self._paced) or _is_full(status.waiting, status.waiting_bytes)
+
+    def next_rows(self, due_id: int, needs: Needs | None) -> tuple[list[Row], bool]:
+        """Returns rows up to an id, and whether more may wait. It runs in the store's thread.
+
+        If the needs of the rules are unknown, every twin is paced.
+        """
+        paused, oldest = self._turns.paused(), list[Row]()
         self._taken = []
         if not self._line:
-            rows = self._store.oldest(*limits, paused, due_id)
-            if len(rows) < _ROUND_ROWS_MAX and sum(row.size for row in rows) < _ROUND_BYTES_MAX:
-                return rows, False
-            self._line_up(rows, due_id)
-        rows, size = [], 0
-        while self._line and len(rows) < _ROUND_ROWS_MAX and size < _ROUND_BYTES_MAX:
-            self._taken.append(turn := self._line.popleft())
-            rows += (own := self._of_turn([it for it in turn if it not in paused]))
-            size += sum(row.size for row in own)
+            oldest = self._store.oldest(_ROUND_ROWS_MAX, _ROUND_BYTES_MAX, paused, due_id)
+            was_paced, self._paced = bool(self._paced), set()
+            if _is_full(len(oldest), sum(row.size for row in oldest)):
+                self._span = len(oldest)
+            elif not (was_paced and oldest and oldest[-1].id - oldest[0].id >= self._span):
+                return oldest, False
+            self._oldest, self._line_id = Counter(row.subject for row in oldest), due_id
+        has_needs = needs is None or bool(needs)
+        waiting = self._waiting(paused) if oldest or has_needs else []
+        hurried = self._pace(waiting, needs) if has_needs else set()
+        if oldest:
+            self._line_up(waiting)
+        # A property that came after the line was formed waits for its twin's turn, which is next.
+        self._line = deque(sorted(self._line, key=lambda it: twin_of(it[0]) not in self._paced))
+        held = self._paced.intersection(twin_of(it[0]) for it in self._line)
+        paced = hurried | (self._paced - held)
+        rows = self._of_paced([it for it in waiting if twin_of(it) in paced], due_id)
+        rows += self._of_line(max(_ROUND_ROWS_MAX - len(rows), _ROUND_ROWS_MAX // 2), paused)
+        others = (it for it in self._turns.recorded if not it.startswith(Kind.SAMPLE))
         urgent = [
-            it for it in self._turns.recorded if not (it.startswith(Kind.SAMPLE) or it in paused)
+            it
+            for it in others
+            if it not in paused and (it.startswith(Kind.ANSWER) or twin_of(it) not in self._paced)
         ]
-        return in_order(rows + self._store.shares(*limits, urgent, due_id)), True
+        return in_order(rows + self._shares(urgent, due_id)), True
 
     def put_back(self, twin_ids: set[str], *, is_flood: bool) -> None:
         """Keeps the places of new twins that a round has not tried; in a flood, of no new twin."""
@@ -70,16 +105,40 @@ class Backlog:
         else:
             self._line.extendleft(it for it in self._taken[::-1] if twin_of(it[0]) in twin_ids)
 
-    def _line_up(self, oldest: Iterable[Row], due_id: int) -> None:
-        """Gives a turn to each twin with rows: first the known ones, then by their oldest row."""
+    def _waiting(self, paused: set[str]) -> list[str]:
+        """Returns the subjects that may have rows: first the known, then by their oldest row."""
         known, listed = self._turns.recorded, self._store.subjects(SUBJECTS_MAX)
         if len(listed) == SUBJECTS_MAX:  # invented subjects must not crowd out the known ones
             listed += known
-        self._oldest, self._line_id = Counter(row.subject for row in oldest), due_id
-        waiting = dict.fromkeys([*self._oldest, *listed])
-        by_twin: dict[str, list[str]] = {}
-        for subject in dict.fromkeys([*(it for it in known if it in waiting), *waiting]):
-            by_twin.setdefault(twin_of(subject), []).append(subject)
+        waiting = dict.fromkeys(it for it in [*self._oldest, *listed] if it not in paused)
+        return [*dict.fromkeys([*(it for it in known if it in waiting), *waiting])]
+
+    def _pace(self, subjects: Iterable[str], needs: Needs | None) -> set[str]:
+        """Notes the twins that stay paced, and returns those that must be in this round."""
+        now, hurried = time.monotonic(), set[str]()
+        for subject in subjects:
+            twin_id = twin_of(subject)
+            kind, _, name = subject.removesuffix(f" of {twin_id}").partition(" ")
+            if needs is None:
+                self._paced.add(twin_id)
+                hurried.add(twin_id)
+            elif kind in _SECTIONS:
+                seconds = needs.seconds(twin_id, _SECTIONS[kind] + name)
+                waited = now - self._turns.recorded.get(subject, -math.inf)
+                if seconds <= _MARGIN_SECONDS:
+                    self._paced.add(twin_id)
+                if seconds and waited > min(
+                    seconds - _MARGIN_SECONDS, seconds * (1 - _MARGIN_PART)
+                ):
+                    hurried.add(twin_id)
+        return hurried
+
+    def _line_up(self, waiting: Sequence[str]) -> None:
+        """Gives a turn to each twin that does not stay paced."""
+        known, by_twin = self._turns.recorded, dict[str, list[str]]()
+        for subject in waiting:
+            if (twin_id := twin_of(subject)) not in self._paced:
+                by_twin.setdefault(twin_id, []).append(subject)
         turns = [
             own[start : start + _TURN_SUBJECTS_MAX]
             for own in by_twin.values()
@@ -89,6 +148,32 @@ class Backlog:
         of_round = _ROUND_ROWS_MAX / len(waiting)
         of_line = max(of_round * self._line_rounds, _SHARE_ROWS_MIN)
         self._share = int(max(of_round, min(of_line, self._share_max)))
+
+    def _shares(self, known: Sequence[str], due_id: int) -> list[Row]:
+        """Returns the rows that some subjects get if all known ones share a round equally."""
+        count, total = len(known), max(len(self._turns.recorded), 1)
+        limits = _ROUND_ROWS_MAX * count // total, _ROUND_BYTES_MAX
+        return self._store.shares(*limits, known, due_id)
+
+    def _of_paced(self, subjects: Sequence[str], due_id: int) -> list[Row]:
+        """Returns their rows among a round's worth of arrivals, and a share for each known one."""
+        if not (firsts := self._store.following(chosen := dict.fromkeys(subjects, 0))):
+            return []
+        first_id = min(row.id for row in firsts)
+        last_id = min(first_id + self._span - 1, due_id)
+        arrivals = self._store.between(first_id, last_id, _ROUND_BYTES_MAX)
+        known = [it for it in subjects if it in self._turns.recorded]
+        rows = [row for row in arrivals if row.subject in chosen] + self._shares(known, due_id)
+        leading = {it for it in known if it.startswith(Kind.SAMPLE)}
+        return self._in_step(in_order(rows), leading, due_id)
+
+    def _of_line(self, count_max: int, paused: set[str]) -> list[Row]:
+        rows, size = list[Row](), 0
+        while self._line and len(rows) < count_max and size < _ROUND_BYTES_MAX:
+            self._taken.append(turn := self._line.popleft())
+            rows += (own := self._of_turn([it for it in turn if it not in paused]))
+            size += sum(row.size for row in own)
+        return rows
 
     def _of_turn(self, subjects: Sequence[str]) -> list[Row]:
         count_max = min(self._share * len(subjects), _ROUND_ROWS_MAX)
@@ -102,6 +187,13 @@ class Backlog:
             return rows
         # A new series may be invented, so it holds back no known one.
         leading = {it for it in series if it in self._turns.recorded} or {*series}
+        return self._in_step(rows, leading, self._line_id)
+
+    def _in_step(self, rows: list[Row], leading: set[str], last_id: int) -> list[Row]:
         last_ids = {it: own[-1].id for it, own in by_subject(rows).items() if it in leading}
-        following = [row for row in self._store.following(last_ids) if row.id <= self._line_id]
+        following = [row for row in self._store.following(last_ids) if row.id <= last_id]
         return in_step(rows, following) if following else rows
+
+
+def _is_full(count: int, size: int) -> bool:
+    return count >= _ROUND_ROWS_MAX or size >= _ROUND_BYTES_MAX

@@ -25,6 +25,8 @@ from twinledger.client.internal.writing import (
     Courier,
     Ending,
     Load,
+    Needs,
+    NeedsReader,
     Room,
     Run,
     check_not_ahead,
@@ -92,6 +94,7 @@ class Delivery(Courier):
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
         self._backlog = Backlog(store, self._turns, one_by_one, max_age_seconds)
+        self._needs, self._is_backlog = NeedsReader(), False
         self._is_untyped, self._screening = is_untyped, Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._is_searching = False
@@ -126,7 +129,9 @@ class Delivery(Courier):
             self._writer.planner.models.forget()
             self._problems.resolve(_REJECTED)
             self.end_pauses()
-        rows, is_backlog = await self._on_disk(self._backlog.next_rows, due_id)
+        needs = await self._needs.read(self._writer) if self._backlog.may_exist else Needs()
+        rows, is_backlog = await self._on_disk(self._backlog.next_rows, due_id, needs)
+        self._is_backlog = is_backlog
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
@@ -192,7 +197,9 @@ class Delivery(Courier):
         if doubt and self._screening.is_spent:
             raise doubt
         self._rows = _rows(load)
-        findings = await self._writer.planner.of_values(plan.meant, None)
+        findings = await self._writer.planner.of_values(
+            plan.meant, None, is_backlog=self._is_backlog
+        )
         try:
             await self._settle(commit(self._writer, plan, self, self._submit))
         except Rejected as rejection:

@@ -293,6 +293,10 @@ class Store:
         condition = f"{_SUBJECT} NOT {_AMONG}"
         return self._first(condition, json.dumps([*without]), last_id, count_max, bytes_max)
 
+    def between(self, first_id: int, last_id: int, bytes_max: int) -> list[Row]:
+        """Returns the rows from one id to another, while there is room."""
+        return self._first("id >= ?", first_id, last_id, _ID_MAX, bytes_max)
+
     def subjects(self, count_max: int) -> list[str]:
         """Returns subjects that have rows. Each costs one look into the index."""
         query = f"""WITH RECURSIVE listed (subject) AS (
@@ -323,7 +327,7 @@ class Store:
             return [Row._make(row) for each in rows for row in each]
 
     def _first(
-        self, condition: str, value: str, last_id: int, count_max: int, bytes_max: int
+        self, condition: str, value: str | int, last_id: int, count_max: int, bytes_max: int
     ) -> list[Row]:
         query = f"SELECT {_ROW} FROM queue WHERE {condition} AND id <= ? ORDER BY id LIMIT ?"
         rows = []

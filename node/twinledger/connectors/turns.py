@@ -41,12 +41,12 @@ class Turns:
     """The standing of each subject since the outbox was opened.
 
     Attributes:
-        recorded: The subjects of which the ledger has taken a row, as keys.
+        recorded: When the ledger last took a row of each subject, by the monotonic clock.
         rejected: The subjects with a rejection in the latest round.
     """
 
     def __init__(self, one_by_one: bool) -> None:
-        self.recorded: dict[str, None] = {}
+        self.recorded: dict[str, float] = {}
         self.rejected = set[str]()
         self._one_by_one = one_by_one
         self._pauses: dict[str, _Pause] = {}
@@ -111,7 +111,7 @@ class Turns:
         """Trusts the subjects of these rows. One that is only partly bad is paused only briefly."""
         for subject in by_subject(rows):
             self.recorded.pop(subject, None)
-            self.recorded[subject] = None
+            self.recorded[subject] = time.monotonic()
             if self._pauses.pop(subject, None) and subject in self.rejected:
                 self._pause(subject)
         while len(self.recorded) > SUBJECTS_MAX:

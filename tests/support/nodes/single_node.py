@@ -57,6 +57,7 @@ class SingleNode:
         peers: int = 0,
         free: FreeBytes = free_bytes,
         kept_heights: int = KEPT_HEIGHTS,
+        protocol: int = 1,
     ) -> None:
         self.folder = folder
         self._free = free
@@ -66,7 +67,8 @@ class SingleNode:
         self.admin = Signer(IdentityName(f"{MEMBER}/admin"), self.key)
         admins = [self.admin, *(_admin(name) for name in _others(peers))]
         members = [self._member(admin) for admin in admins]
-        raw = build("one node", time.time_ns() // 1000, members, limits or Limits())
+        now_us = time.time_ns() // 1000
+        raw = build("one node", now_us, members, limits or Limits(), protocol=protocol)
         self.genesis = Genesis.parse(raw)
         for admin in admins:
             self.genesis = self.genesis.signed_by(admin)

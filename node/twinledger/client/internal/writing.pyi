@@ -27,6 +27,8 @@ from twinledger.client.delivery.loads import pack as pack
 from twinledger.client.delivery.loads import packed as packed
 from twinledger.client.delivery.loads import stretches as stretches
 from twinledger.client.delivery.loads import times_of as times_of
+from twinledger.client.delivery.needs import Needs as Needs
+from twinledger.client.delivery.needs import NeedsReader as NeedsReader
 from twinledger.client.delivery.outcomes import settle as settle
 from twinledger.client.delivery.pipeline import Pipeline as Pipeline
 from twinledger.client.delivery.pipeline import results_of as results_of

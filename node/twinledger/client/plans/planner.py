@@ -190,7 +190,12 @@ class Planner:
             return stopped(plan, rejected(receipt))
 
     async def of_values(
-        self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
+        self,
+        operations: Sequence[Operation],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
+        is_backlog: bool = False,
     ) -> list[Finding]:
         """Returns the findings about times, positions and labels."""
         findings, has_times, has_labels = list[Finding](), False, False
@@ -202,7 +207,9 @@ class Planner:
         if has_labels:
             findings += await self._labels.warnings(operations, seconds)
         if has_times:
-            late = await self.time_checks.warnings(operations, seconds, dry_run=dry_run)
+            late = await self.time_checks.warnings(
+                operations, seconds, dry_run=dry_run, is_backlog=is_backlog
+            )
             findings += late.values()
         return findings
 

@@ -44,12 +44,11 @@ THOROUGH_READS: Final = 16
 """Until a connection has read so many twins, it is taken for a person's and not for a stream: a
 time is then old after a second, and no earlier read is trusted."""
 _FRESH_US: Final = 60 * SECOND_US
-_COLLECTING_US_MAX: Final = 3_660 * SECOND_US
 _TRUST_SECONDS: Final = 60.0
 """How long after a read a stream assumes that nobody else writes the same part."""
 
 _TWINS_AT_ONCE: Final = 32
-_PARTS_MAX: Final = 100_000
+_PARTS_MAX: Final = 50_000
 _RECENT_MAX: Final = 8
 _COMPARED_MAX: Final = 200_000
 """The most recorded samples that are fetched for comparisons within `_TRUST_SECONDS`."""
@@ -63,13 +62,11 @@ class _Known:
         recent_us: The time of the property, or of the last samples that were sent.
         latest_us: The latest time of the series.
         read_at: When it was last read, by the monotonic clock.
-        written_us: When the series was last written, by the ledger's time.
     """
 
     recent_us: Sequence[int] = ()
     latest_us: int = -1
     read_at: float = -math.inf
-    written_us: int = 0
 
 
 class TimeChecks:
@@ -83,9 +80,17 @@ class TimeChecks:
         self._compared_count, self._compared_since = 0, -math.inf
 
     async def warnings(
-        self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
+        self,
+        operations: Sequence[Operation],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
+        is_backlog: bool = False,
     ) -> dict[TwinKey, Finding]:
-        """Returns the warnings for a write, and remembers it unless it is a dry run."""
+        """Returns the warnings for a write, and remembers it unless it is a dry run.
+
+        A long batch that ends with a fresh time counts as fresh, unless it is from a backlog.
+        """
         if not (times := stated_times(operations)):
             return {}
         if len(self._known) > _PARTS_MAX:
@@ -103,7 +108,7 @@ class TimeChecks:
                 recent_us = () if part in guarded else known.recent_us
                 texts[part] = time_warning(part, times_us, recent_us)
             is_exempt = part[0] in created or part in guarded
-            if not is_exempt and self._needs_read(known, times_us, now_us):
+            if not is_exempt and self._needs_read(known, times_us, now_us, is_backlog):
                 unsure.setdefault(part[0], {})[part] = times_us
                 if not dry_run:
                     known.read_at = time.monotonic()  # also if it fails, or a stream would crawl
@@ -111,7 +116,7 @@ class TimeChecks:
                 continue
             if part[1].startswith(SERIES):
                 known.recent_us = (*known.recent_us, *times_us[-_RECENT_MAX:])[-_RECENT_MAX:]
-                known.latest_us, known.written_us = max(known.latest_us, *times_us), now_us
+                known.latest_us = max(known.latest_us, *times_us)
             else:
                 known.recent_us = times_us[-1:]
         if unsure:
@@ -123,14 +128,14 @@ class TimeChecks:
         for part in stated_times(operations):
             self._known.pop(part, None)
 
-    def _needs_read(self, known: _Known, times_us: Sequence[int], now_us: int) -> bool:
+    def _needs_read(
+        self, known: _Known, times_us: Sequence[int], now_us: int, is_backlog: bool
+    ) -> bool:
         earliest_us = min(times_us)
         age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
         if self._read_count < THOROUGH_READS:
             return is_behind or age_us > SECOND_US
-        # Samples that were collected since the previous write are live, for up to an hour.
-        since_us = known.written_us if known.written_us > now_us - _COLLECTING_US_MAX else now_us
-        is_live = times_us[-1] > since_us - _FRESH_US and known.latest_us >= 0
+        is_live = not is_backlog and times_us[-1] > now_us - _FRESH_US and known.latest_us >= 0
         is_trusted = is_live or time.monotonic() - known.read_at < _TRUST_SECONDS
         return age_us > _FRESH_US and (is_behind or not is_trusted)
 

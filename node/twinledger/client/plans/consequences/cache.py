@@ -74,6 +74,7 @@ class RuleCache:
         rules: The versions that some member has accepted or that can have followed a twin, as
             `refresh` last read them.
         offered: The listed versions that are not disabled, also those that nobody has accepted.
+        newest: The number of each rule's newest version, by its name.
         has_unlisted: Whether older versions exist, one of which may have followed a twin too.
         fanning_out: The ids of those that act on each related twin.
         on_series: Each `require` and `when` of the first edition, with each series that it reads.
@@ -94,6 +95,7 @@ class RuleCache:
         self.reads = reads
         self.rules: Sequence[rule_records.RuleRecord] = ()
         self.offered: Sequence[rule_records.RuleRecord] = ()
+        self.newest: Mapping[str, int] = {}
         self.has_unlisted: bool = False
         self.fanning_out: set[str] = set()
         self.on_series: Sequence[tuple[rule_records.RuleRecord, str]] = ()
@@ -148,8 +150,8 @@ class RuleCache:
         listed = await all_rules(self.reads, None) if has_any else []
         rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
         self.offered = [each for each in listed if not each.disabled]
-        newest = {each.name: each.latest for each in listed}
-        self.has_unlisted = sum(newest.values()) > len(listed)
+        self.newest = {each.name: each.latest for each in listed}
+        self.has_unlisted = sum(self.newest.values()) > len(listed)
         self._read_at = started
         if rules != self.rules or started >= self._renewed_at + STREAM_AGE_SECONDS:
             self._renewed_at, self.stream_reads_left = started, _STREAM_READS_MAX
