@@ -28,13 +28,16 @@ _TIME_CHECKS: Final = ("plans.time_checks", "writing.time_checks")
 """The module, and its name in release 1.1.0."""
 
 
-def _take_times_as_live() -> None:
-    """Stops the SDK from reading each twin to look for repeats, as it does only for old samples."""
+def _simulate_age(*, has_waited: bool) -> None:
+    """The SDK reads each twin to look for repeats only if its samples have waited for a minute."""
+    changes = {"THOROUGH_READS": 0} | (
+        {"_TRUST_SECONDS": 0} if has_waited else {"_FRESH_US": 2**62}
+    )
     for name in _TIME_CHECKS:
         with suppress(ModuleNotFoundError):
             constants = vars(import_module(f"twinledger.client.{name}"))
-            if {"_FRESH_US", "THOROUGH_READS"} <= constants.keys():
-                constants.update(_FRESH_US=2**62, THOROUGH_READS=0)
+            if changes.keys() <= constants.keys():
+                constants.update(changes)
                 return
     raise click.ClickException("this SDK's check for repeated samples is not where it is expected")
 
@@ -87,7 +90,7 @@ async def _mqtt(layout: Layout, file: Path, broker: str) -> None:
 
 
 async def _run(kind: str, devnet: str, file: str, shape_json: str, broker: str) -> None:
-    _take_times_as_live()
+    _simulate_age(has_waited=kind == "outbox")
     layout, shape = Layout.load(devnet), Shape(*json.loads(shape_json))
     if kind == "mqtt":
         await _mqtt(layout, Path(file), broker)
