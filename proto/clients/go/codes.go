@@ -1082,7 +1082,7 @@ var catalogue = []catalogueEntry{
 	{ErrTopicUnmapped, "No mapping fits the topic, so its messages are dropped", "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.", false},
 	{ErrPayloadUnreadable, "The message cannot be read, and is dropped", "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true.", false},
 	{ErrQosTooLow, "The device publishes with QoS 0, so its messages are lost while the connector is away", "Set the device to QoS 1. The messages that do arrive are recorded.", false},
-	{ErrMessageFlood, "Messages arrive faster than the connector stores them", "Unless it is catching up after an outage, slow that device down, or divide the topics among several connectors. Messages wait at the broker until its queue is full.", true},
+	{ErrMessageFlood, "Messages arrive faster than the connector stores them", "Unless it is catching up after an outage, slow the senders down, or divide the topics among several connectors. Messages wait at the broker until its queue is full.", true},
 	{ErrClockWentBack, "The time of the readings has jumped back", "Check the device's clock. Its readings are recorded with the times that it gives them.", false},
 	{ErrReadingLate, "A reading was discarded, because its property already has a value that was observed later", "Nothing is left to do after a backlog. If it goes on, check the device's clock. To keep every value, record them as a series.", false},
 	{ErrTimeDoubtful, "A reading was recorded, though its time is late, repeated or in 1970", "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series.", false},

@@ -53,6 +53,8 @@ _CONFIRM_SECONDS: Final = 0.2
 _PUT_ITEMS: Final = 5000
 """Messages with lists are stored in parts of about this many readings."""
 _TOPICS_NAMED_MAX: Final = 20
+_LOUD_SHARE: Final = 0.05
+"""A topic with less of a flood is not named as its cause."""
 _FLOOD_SECONDS: Final = 10.0
 _QUIET_SECONDS: Final = 600.0
 """How long a topic must be free of a problem before it counts as ended."""
@@ -279,8 +281,11 @@ class Intake:
         if behind_seconds < _FLOOD_SECONDS or len(messages) < WINDOW // 2:
             self._problems.resolve("the broker", Code.MESSAGE_FLOOD, quiet_seconds=_FLOOD_SECONDS)
             return
-        ((topic, count),) = Counter(each.topic for each in messages).most_common(1)
-        detail = f"{count} of the last {len(messages)} came on {_subject(topic)}"
+        topics = Counter(each.topic for each in messages)
+        ((topic, count),) = topics.most_common(1)
+        detail = f"the last {len(messages)} came on {len(topics)} topics"
+        if count >= len(messages) * _LOUD_SHARE:
+            detail = f"{count} of the last {len(messages)} came on {_subject(topic)}"
         self._problems.report("the broker", LedgerError(Code.MESSAGE_FLOOD, detail))
 
     def _report(self, topic: str, error: LedgerError) -> None:

@@ -124,7 +124,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.MESSAGE_FLOOD: Entry(
         "Messages arrive faster than the connector stores them",
-        "Unless it is catching up after an outage, slow that device down, or divide the topics "
+        "Unless it is catching up after an outage, slow the senders down, or divide the topics "
         "among several connectors. Messages wait at the broker until its queue is full.",
         FULL,
         waiting_helps=True,

@@ -43,6 +43,17 @@ def test_a_message_is_acknowledged_only_once_it_is_stored() -> None:
     session.acknowledge.assert_called_once_with(stored_one)
 
 
+@pytest.mark.parametrize(("topics", "source"), [(2, "topic bare/t0"), (WINDOW, f"{WINDOW} topics")])
+def test_a_flood_is_blamed_on_a_topic_only_if_that_is_loud(monkeypatch, topics, source):
+    monkeypatch.setattr(intake, "_FLOOD_SECONDS", 0)
+    messages = [Message(f"bare/t{each % topics}", b"1", 1 + each) for each in range(WINDOW)]
+    outbox, session = OutboxInMemory(), Mock(receive=AsyncMock(side_effect=[messages, EOFError]))
+    outbox.problems = Mock()
+    with pytest.raises(EOFError):
+        asyncio.run(Intake(SETTINGS, outbox).run(session))
+    assert outbox.problems.report.call_args.args[1].detail.endswith(f"came on {source}")
+
+
 def test_a_reused_packet_id_is_a_new_reading_unless_the_broker_says_otherwise() -> None:
     first = Message("bare/t", b"1", 7)
     other, again = (Message("bare/t", each, 7, redelivered=True) for each in (b"2", b"1"))
