@@ -55,6 +55,8 @@ class Backlog:
         """The turns of the latest round."""
         self._paced = set[str]()
         """The twins that stay paced until the next line is formed."""
+        self._compared = set[str]()
+        """The subjects for which the order matters, of the latest round."""
         self._span = _ROUND_ROWS_MAX
         """How many arrivals fill a round."""
 
@@ -70,7 +72,7 @@ class Backlog:
         If the needs of the rules are unknown, every twin is paced.
         """
         paused, oldest = self._turns.paused(), list[Row]()
-        self._taken = []
+        self._taken, self._compared = [], set()
         if not self._line:
             oldest = self._store.oldest(_ROUND_ROWS_MAX, _ROUND_BYTES_MAX, paused, due_id)
             was_paced, self._paced = bool(self._paced), set()
@@ -127,9 +129,9 @@ class Backlog:
                 waited = now - self._turns.recorded.get(subject, -math.inf)
                 if seconds <= _MARGIN_SECONDS:
                     self._paced.add(twin_id)
-                if seconds and waited > min(
-                    seconds - _MARGIN_SECONDS, seconds * (1 - _MARGIN_PART)
-                ):
+                if not seconds:
+                    self._compared.add(subject)
+                elif waited > min(seconds - _MARGIN_SECONDS, seconds * (1 - _MARGIN_PART)):
                     hurried.add(twin_id)
         return hurried
 
@@ -165,7 +167,15 @@ class Backlog:
         known = [it for it in subjects if it in self._turns.recorded]
         rows = [row for row in arrivals if row.subject in chosen] + self._shares(known, due_id)
         leading = {it for it in known if it.startswith(Kind.SAMPLE)}
-        return self._in_step(in_order(rows), leading, due_id)
+        return self._in_step(self._without_overtaking(in_order(rows), known), leading, due_id)
+
+    def _without_overtaking(self, rows: list[Row], known: Iterable[str]) -> list[Row]:
+        """Ends a compared twin's rows at its first that stays. Else slow subjects run ahead."""
+        twin_ids = set(map(twin_of, self._compared))
+        sent = {row.subject: row.id for row in rows}
+        last_ids = {it: sent.get(it, 0) for it in known if twin_of(it) in twin_ids}
+        ends = {row.twin: row.id for row in in_order(self._store.following(last_ids))[::-1]}
+        return [row for row in rows if row.id < ends.get(row.twin, math.inf)]
 
     def _of_line(self, count_max: int, paused: set[str]) -> list[Row]:
         rows, size = list[Row](), 0

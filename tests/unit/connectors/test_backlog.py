@@ -95,6 +95,18 @@ def test_a_twin_is_hurried_when_a_long_silence_is_nearly_over(store):
     assert {row.twin for row in plant.round()} == {"vat-2"}
 
 
+@pytest.mark.parametrize(("flows", "limits"), [(1, 5), (5, 1)])
+def test_of_two_compared_values_the_rarer_does_not_run_ahead(store, flows, limits):
+    plant = Plant(store, rules=["require telemetry.flow <= reported.most"])
+    for n in range(41):
+        plant.put(vats(9) + ["own"] * (n % flows == 0), [n])
+        plant.put(["own"] * (n % limits == 0), [n], "most", Kind.PROPERTY)
+        if not n:
+            plant.round()
+    ids = [row.id for rows in iter(plant.round, []) for row in rows if row.twin == "own"]
+    assert (ids, len(ids)) == (sorted(ids), 48)
+
+
 def test_a_compared_property_that_comes_later_brings_its_twins_turn_forward(store):
     plant = known_plant(store, "require telemetry.flow <= reported.most")
     plant.round()
