@@ -25,6 +25,7 @@ from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import buckets, checkpoints, pages, passing, storing
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.versions.summaries import in_state_tree, undivided
+from twinledger.mirror.past import trees as past_trees
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.past.replay.mending import mend
@@ -46,6 +47,7 @@ def _small_limits(monkeypatch):
     monkeypatch.setattr(checkpoints, "EFFORT_MAX", 200)
     monkeypatch.setattr(passing, "_STEP_BYTES", 100)
     monkeypatch.setattr(buckets, "_LEVELS", 1)
+    monkeypatch.setattr(past_trees, "_KEYS_AT_ONCE", 10)
     monkeypatch.setattr(pages, "_ROWS_IN_A_STEP", 5)
     monkeypatch.setattr(pages, "_ROWS_OF_A_PAGE_MAX", 3)
 
@@ -176,6 +178,35 @@ def test_blocks_are_stored_and_proven_while_their_trees_wait(url, caplog):
         waiting = keys_read(mirror, last)
         mirror.writer.store_trees(no_progress)
         assert keys_read(mirror, last) < waiting < len(in_state_tree(plant().states[-1]))
+
+
+@pytest.mark.parametrize("trees", [True, False])
+def test_hours_that_are_written_once_and_deleted_keys_reach_the_tree(url, caplog, trees):
+    ledger = Ledger()
+    ledger.submit(create("a"))
+    adopt(ledger, "require flow >= 0")
+    for day in range(6):
+        hours = [batch("t", [(24 * day + hour) * HOUR_US], [1]) for hour in range(24)]
+        removal = [op.disable_rule("utility/rule")] * (day == 3)
+        assert ledger.submit(record("a", *hours), *removal).committed
+    assert in_state_tree(ledger.states[-5].keys() - ledger.states[-1].keys())
+    with archived(url, ledger) as mirror:
+        follow(mirror, trees=trees)
+        for height in range(ledger.size):
+            compare(mirror, caplog, [height])
+
+
+def test_a_replay_may_close_the_gap_before_an_unfinished_tree(url, caplog):
+    world, last = plant(), plant().size - 1
+    with archived(url, world) as mirror:
+        follow(mirror, last - 1)
+        mirror.writer.append([replace(certified(it), writes=None) for it in world.blocks[-2:]])
+        mirror.writer.replace_state(last, sorted(world.states[last].items()))
+        assert mirror.writer.advance_trees(0)
+        missed = world.blocks[-2]
+        mirror.writer.store_replayed([ReplayedBlock(missed.header, missed.writes)])
+        mirror.writer.store_trees(no_progress)
+        compare(mirror, caplog, [last])
 
 
 @both

@@ -121,3 +121,5 @@ def _store(connection: Connection, covered: range, height: int, plan: TreePlan) 
     checkpoint = update(schema.version_checkpoints).where(_CHECKPOINTS.height == height)
     tree_from = height if is_first else plan.tree_from
     connection.execute(checkpoint.values(tree_from=tree_from, pending=pack_keys(plan.pending)))
+    if is_first:
+        _logger.info("stored the state tree of block %d", height)
