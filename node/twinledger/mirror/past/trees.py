@@ -7,6 +7,7 @@ no stored tree needs every key of the state.
 import weakref
 from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from sqlalchemy import Connection
@@ -21,7 +22,12 @@ from twinledger.mirror.database.versions.checkpoints import Base, all_tree_keys
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.recordings import passing_keys
 from twinledger.mirror.database.versions.states import Derivations
-from twinledger.mirror.database.versions.summaries import in_state_tree, summaries, unpack_keys
+from twinledger.mirror.database.versions.summaries import (
+    in_state_tree,
+    kept_keys,
+    summaries,
+    unpack_keys,
+)
 from twinledger.mirror.past.progress import OnProgress
 
 _KEYS_AT_ONCE: Final = 250_000
@@ -44,6 +50,8 @@ class Trees:
         with typed_errors(SCRATCH_NAME):
             self._scratch.execute(_SPANS)
         self._last_state: tuple[Base | None, Tree] | None = None
+        self._listed: dict[int, int] = {}
+        """For the height of each base, that up to which `spans` has the keys changed since."""
 
     def prove(self, tree: Tree, path: bytes) -> StateProof:
         """Returns the proof of a leaf or of its absence; DATA_DAMAGED for a false stored page."""
@@ -65,6 +73,7 @@ class Trees:
         else:
             with typed_errors(SCRATCH_NAME):
                 self._scratch.execute("DELETE FROM spans")
+            self._listed.clear()
             if base is None:
                 self._note(height, "IGNORE", all_tree_keys(self._connection))
         if base is not None:
@@ -78,13 +87,20 @@ class Trees:
         return self._last_state[1]
 
     def _keys_since(self, base: Base, derivation: Derivation) -> Iterator[bytes]:
-        """Yields the keys whose rows may differ from a stored tree; some more than once."""
-        keys = {*unpack_keys(base.pending), *in_state_tree(derivation.settled)}
-        for summary in summaries(self._connection, range(base.height + 1, derivation.height + 1)):
-            keys.update(unpack_keys(summary.keys))
-            if summary.twins and summary.height <= derivation.checkpoint:  # it lacks its tree
-                self._progress(f"Listing the state of block {derivation.height}", len(keys), 0)
-                keys.update(in_state_tree(passing_keys(self._connection, summary)))
+        """Yields the unlisted keys that may differ from a stored tree; some more than once."""
+        connection, height = self._connection, derivation.height
+        keys = set(in_state_tree(derivation.settled))
+        if base.height not in self._listed:
+            keys.update(unpack_keys(base.pending))
+        listed = self._listed.get(base.height, base.height)
+        self._listed[base.height] = max(listed, height)
+        without_tree = summaries(
+            connection, range(listed + 1, derivation.checkpoint + 1), only_passing=True
+        )
+        passing = (in_state_tree(passing_keys(connection, each)) for each in without_tree)
+        for part in chain(kept_keys(connection, range(listed + 1, height + 1)), passing):
+            self._progress(f"Listing the state of block {height}", len(keys), 0)
+            keys.update(part)
             if len(keys) > _KEYS_AT_ONCE:
                 yield from sorted(keys)
                 keys.clear()

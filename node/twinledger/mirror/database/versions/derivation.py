@@ -98,7 +98,7 @@ class Derivation:
 
     def _summaries(self, heights: range) -> Iterable[Summary]:
         if self._twin_id is None:
-            return summaries(self._connection, heights)
+            return summaries(self._connection, heights, only_passing=True)
         self._load([key := twin_key(self._twin_id)])
         exists = self._values[key] is not None
         version = TwinRecord.decode(self._twin_id, self.value(key)).version if exists else 0

@@ -44,7 +44,9 @@ _COUNTS: Final = """SELECT transactions, updates, samples,
     (SELECT coalesce(sum(length(signed)), 0) FROM transactions t WHERE t.height = blocks.height)
     FROM blocks WHERE height = ?"""
 _SUMMARIES: Final = f"""SELECT height, keys, twins, roots FROM version_summaries
-    WHERE height >= ? AND height < ? ORDER BY height LIMIT {PAGE_KEYS}"""  # noqa: S608
+    WHERE height >= ? AND height < ? AND length(twins) >= ?
+    ORDER BY height LIMIT {PAGE_KEYS}"""  # noqa: S608
+_KEPT: Final = "SELECT DISTINCT keys FROM version_summaries WHERE height >= ? AND height < ?"
 
 
 class Summary(NamedTuple):
@@ -143,13 +145,24 @@ def _count_new(hours: Sequence[bytes], writes: Writes) -> tuple[int, int]:
     return new_hours, sum([SeriesSpan.decode(raw).samples == count for raw, count in spans if raw])
 
 
-def summaries(connection: Connection, heights: range) -> Iterator[Summary]:
+def summaries(
+    connection: Connection, heights: range, *, only_passing: bool = False
+) -> Iterator[Summary]:
     """Yields the summaries of some heights. Blocks that release 1.1.0 stored have none."""
     start = heights.start
     while start < heights.stop:
-        page: Sequence[Any] = query_rows(connection, _SUMMARIES, (start, heights.stop))
+        page: Sequence[Any] = query_rows(
+            connection, _SUMMARIES, (start, heights.stop, int(only_passing))
+        )
         yield from map(Summary._make, page)
         start = page[-1][0] + 1 if len(page) == PAGE_KEYS else heights.stop
+
+
+def kept_keys(connection: Connection, heights: range) -> Iterator[list[bytes]]:
+    """Yields the keys of the state tree that got rows at some heights, in parts."""
+    for start in heights[::PAGE_KEYS]:
+        rows = query_rows(connection, _KEPT, (start, min(start + PAGE_KEYS, heights.stop)))
+        yield from (unpack_keys(packed) for (packed,) in rows)
 
 
 def in_state_tree(keys: Iterable[bytes]) -> list[bytes]:
