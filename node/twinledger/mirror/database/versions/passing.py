@@ -57,7 +57,7 @@ def last_passing(connection: Connection, covered: range, height: int) -> Passing
 
 def pack_passing(pages: Iterable[Iterable[tuple[bytes, int, bytes]]]) -> bytes:
     """Packs versions, which come in pages."""
-    stream, parts = zlib.compressobj(1), list[bytes]()
+    stream, parts = zlib.compressobj(), list[bytes]()
     for page in pages:
         entries = [_ENTRY.pack(at, len(key), len(raw)) + key + raw for key, at, raw in page]
         parts.append(stream.compress(b"".join(entries)))
