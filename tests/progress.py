@@ -1,6 +1,7 @@
 """A plugin that reports progress in whole lines, so that several runs can share a terminal.
 
 The lines go to standard error. They come at a fixed interval, also while a long test runs.
+Each names the test that has run longest, and the first failure: a log may keep only its last lines.
 """
 
 import os
@@ -29,8 +30,8 @@ class Progress:
         self._name = name
         self._started = time.monotonic()
         self._total = self._done = 0
-        self._failed: set[str] = set()
-        self._file = ""
+        self._failed: list[str] = []
+        self._running: tuple[str, ...] = ()
         self._ended = threading.Event()
         self._reporter = threading.Thread(target=self._report_until_the_end, daemon=True)
         self._reporter.start()
@@ -39,12 +40,14 @@ class Progress:
         self._total = len(ids)
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
-        self._file = nodeid.partition("::")[0]
+        self._running += (nodeid,)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self._done += report.when == "teardown"
+        if report.when not in {"setup", "call"}:  # its teardown, or the crash of its worker
+            self._running = tuple(each for each in self._running if each != report.nodeid)
         if report.failed and report.nodeid not in self._failed:
-            self._failed.add(report.nodeid)
+            self._failed.append(report.nodeid)
             self._write(f"FAILED {report.nodeid}")
 
     @pytest.hookimpl(wrapper=True)
@@ -64,10 +67,11 @@ class Progress:
 
     def _report_until_the_end(self) -> None:
         while not self._ended.wait(INTERVAL_S):
-            self._write(f"{self._counts()}, now {self._file}" if self._file else "collecting")
+            now = "".join(f", now {each}" for each in self._running[:1])
+            self._write(self._counts() + now if self._total else "collecting")
 
     def _counts(self) -> str:
-        failed = f", {len(self._failed)} FAILED" if self._failed else ""
+        failed = f", {len(self._failed)} FAILED, first {self._failed[0]}" if self._failed else ""
         return f"{self._done:,} of {self._total:,} done{failed}"
 
     def _write(self, text: str) -> None:

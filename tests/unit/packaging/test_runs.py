@@ -40,12 +40,30 @@ def pytest_collection_modifyitems():
             time.sleep(0.01)
         os._exit(1)
 """
+HANGING_TEARDOWN = """
+import signal, time, pytest, pytest_timeout
+
+signal.setitimer = lambda *_: None  # as if the exception were swallowed
+
+@pytest.fixture
+def stuck():
+    yield
+    time.sleep(200)
+
+def test_it(stuck, request):
+    # The short limit is not running yet, however long the failure takes to report.
+    settings = pytest_timeout.Settings(200, "signal", False, False)._asdict()
+    settings = type("Settings", (), settings)
+    request.node.ihook.pytest_timeout_set_timer(item=request.node, settings=settings)
+    settings.timeout = 2
+    assert False, "the first cause"
+"""
 
 
 @pytest.fixture
 def run(tmp_path):
     files = {
-        "pytest.ini": "[pytest]\npythonpath = .\nmarkers = slow\naddopts = -p xdist\n",
+        "pytest.ini": "[pytest]\npythonpath = .\nmarkers = slow\naddopts = -p xdist -p timeout\n",
         "scripts/environment": f"PATH={Path(sys.executable).parent}:$PATH\n",
         "scripts/clients": "#!/bin/sh\n",
         "scripts/check": '#!/bin/sh\necho check$1 >>ran\n[ "$BROKEN" != check ]\n',
@@ -56,7 +74,7 @@ def run(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
-    for name in ("scripts/test", "tests/progress.py"):
+    for name in ("scripts/test", "tests/progress.py", "tests/time_limits.py"):
         shutil.copy(ROOT / name, tmp_path / name)
 
     def run(*arguments, broken=""):
@@ -92,7 +110,7 @@ def test_a_failed_test_is_named_in_the_progress_and_fails_the_run(run):
     done, _ = run(broken="test_unit-fast test_join-slow")
     assert done.returncode == 1
     assert "FAILED tests/unit/test_unit.py::test_it[fast]\n" in done.stderr
-    assert "ended with 10 of 10 done, 1 FAILED\n" in done.stderr
+    assert "10 done, 1 FAILED, first tests/integration/test_join.py::test_it[slow]\n" in done.stderr
     assert done.stderr.endswith(": clusters, units. See above.\n")
     assert "assert 'test_join-slow' not in" in done.stdout
 
@@ -102,3 +120,11 @@ def test_a_worker_that_dies_while_it_collects_fails_the_run(run, tmp_path):
     done, ran = run()
     assert (done.returncode, ran) == (1, ["check--fast"])
     assert done.stderr.endswith(": clusters, units. See above.\n")
+
+
+def test_a_teardown_that_hangs_after_a_failure_ends_with_the_failure_and_the_stacks(run, tmp_path):
+    (tmp_path / "tests/integration/test_new.py").write_text(HANGING_TEARDOWN)
+    done, _ = run("--rest")
+    assert done.returncode == 1
+    assert "AssertionError: the first cause" in done.stdout
+    assert "Timeout (0:00:03)!\nThread" in done.stdout
