@@ -197,6 +197,7 @@ async def test_a_read_goes_to_the_next_node_when_its_stream_hangs_or_breaks(prox
             assert nodes.current.address == other.address
             assert failed == ["TwinService.GetTwinStream"]
             nodes.demote(nodes.current)
+            assert nodes.current.twin_stream._call is None
             assert [(await ledger.twins.get("valve")).id for _ in range(3)] == ["valve"] * 3
 
 
