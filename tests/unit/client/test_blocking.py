@@ -6,7 +6,7 @@ import pickle
 import shutil
 import threading
 from collections.abc import AsyncGenerator, Iterator
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import nullcontext
 from functools import cached_property
 from pathlib import Path
@@ -240,6 +240,54 @@ def test_a_thread_that_waits_in_a_stream_is_told_that_the_client_was_closed() ->
         threading.Thread(target=watch, daemon=True).start()
         waiting.wait()
     assert "has been closed" in str(outcome.result(timeout=60))
+
+
+@pytest.mark.parametrize("kind", ["list", "many"])
+def test_an_unfinished_iterator_may_be_collected_in_the_clients_own_thread(node, identity, kind):
+    async def collect():
+        garbage.clear()  # as the collector of cycles does, in whichever thread allocates
+
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        garbage = [ledger.twins.list() if kind == "list" else ledger.submit_many(updates(3))]
+        next(garbage[0])
+        ledger._thread.run(collect())
+        assert ledger.twins.update("pump-7", set={"flow": 13.0}).committed
+
+
+def test_a_stream_that_another_thread_drops_is_closed_while_the_client_runs():
+    closed = threading.Event()
+
+    async def items():
+        try:
+            yield
+        finally:
+            closed.set()
+
+    with LoopThread() as thread, ThreadPoolExecutor(1) as other:
+        next(stream := thread.iterate(items()))
+        other.submit(stream.close).result()
+        assert closed.wait(60)
+
+
+def test_unfinished_submitting_ends_with_its_client(node, identity):
+    with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
+        next(outcomes := ledger.submit_many(updates(3), window=1))
+    assert not asyncio.all_tasks(ledger._thread._loop)
+    outcomes.close()
+
+
+def test_a_call_that_pauses_while_its_client_is_closed_is_cancelled():
+    pausing = threading.Event()
+
+    async def pause():
+        pausing.set()
+        await asyncio.Event().wait()
+
+    with ThreadPoolExecutor(1) as other:
+        with LoopThread() as thread:
+            call = other.submit(thread.run, pause())
+            pausing.wait()
+        assert isinstance(call.exception(60), CancelledError)
 
 
 def test_a_forgotten_with_is_answered_with_the_right_form() -> None:

@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Iterator
 from concurrent.futures import CancelledError, Future
 from contextlib import AbstractAsyncContextManager, ExitStack, closing, contextmanager
 from itertools import islice
@@ -51,12 +51,18 @@ class LoopThread:
         self._streams: set[AsyncGenerator[Any, None]] = set()
         self._waiting: set[asyncio.Task[Any]] = set()
         """The tasks in which threads wait for a stream's next item."""
+        self._calls: set[Future[Any]] = set()
+        self._is_closed = False
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.run(self._loop.shutdown_asyncgens())
+        self._is_closed = True
+        for call in self._calls.copy():  # other threads would wait for a loop that has stopped
+            call.cancel()
+        ending = asyncio.run_coroutine_threadsafe(self._loop.shutdown_asyncgens(), self._loop)
+        platform.result_of(ending)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
 
@@ -82,22 +88,28 @@ class LoopThread:
 
     def run(self, awaitable: Awaitable[Result]) -> Result:
         """Runs an awaitable on the loop and returns its result; BAD_REQUEST once it is closed."""
-        if self._loop.is_closed():
+        if self._is_closed:
             if inspect.iscoroutine(awaitable):
                 awaitable.close()
             raise client_closed()
         with from_this_line():
             future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
         try:
+            self._calls.add(future)
+            if self._is_closed:  # since the check above
+                future.cancel()
             return platform.result_of(future)
         except BaseException:
             # Ctrl-C ends the wait; the task must end too.
             future.cancel()
             raise
+        finally:
+            self._calls.discard(future)
 
-    def iterate(self, items: AsyncGenerator[Item, None]) -> Iterator[Item]:
+    def iterate(self, items: AsyncGenerator[Item, None]) -> Generator[Item, None, None]:
         """Yields the items of an asynchronous generator that runs on the loop."""
         self._streams.add(items)
+        reader = threading.get_ident()
         try:
             while True:
                 try:
@@ -108,9 +120,12 @@ class LoopThread:
                     raise client_closed() from None
                 yield item
         finally:
-            if items in self._streams and not self._loop.is_closed():
+            if items in self._streams and not self._is_closed:
                 self._streams.discard(items)
-                self.run(items.aclose())
+                # The garbage collector gets here in any thread, also in the loop's own or one that
+                # it needs. Those must not wait for the loop, which closes a dropped stream itself.
+                if threading.get_ident() == reader:
+                    self.run(items.aclose())
 
     async def _next(self, items: AsyncGenerator[Item, None]) -> Item:
         """Calls `anext` in the loop's thread; only then does the loop know the generator."""
@@ -142,8 +157,8 @@ class LoopThread:
 
         drafts = until_it_fails()
         room = window
-        self.run(pipeline.__aenter__())
-        try:
+        with closing(self.iterate(_running(pipeline))) as running:
+            next(running)
             while chunk := _chunk(drafts, room):
                 try:
                     outcomes, room = self.run(_exchange(pipeline, chunk))
@@ -153,14 +168,18 @@ class LoopThread:
                 yield from outcomes
             while outcomes := self.run(_rest(pipeline)):
                 yield from outcomes
-        finally:
-            self.run(pipeline.__aexit__())
         if failure is not None:
             raise failure
 
 
 async def _awaited(awaitable: Awaitable[Result]) -> Result:
     return await awaitable
+
+
+async def _running(pipeline: Pipeline) -> AsyncGenerator[None, None]:
+    """Runs a pipeline as a stream, so that it ends as streams do if its caller abandons it."""
+    async with pipeline:
+        yield
 
 
 def _chunk(source: Iterator[Item], room: int) -> list[Item]:
