@@ -123,6 +123,7 @@ class Backlog:
             kind, _, name = subject.removesuffix(f" of {twin_id}").partition(" ")
             if needs is None:
                 self._paced.add(twin_id)
+                self._compared.add(subject)
                 hurried.add(twin_id)
             elif kind in _SECTIONS:
                 seconds = needs.seconds(twin_id, _SECTIONS[kind] + name)

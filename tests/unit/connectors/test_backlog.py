@@ -96,8 +96,10 @@ def test_a_twin_is_hurried_when_a_long_silence_is_nearly_over(store):
 
 
 @pytest.mark.parametrize(("flows", "limits"), [(1, 5), (5, 1)])
-def test_of_two_compared_values_the_rarer_does_not_run_ahead(store, flows, limits):
+@pytest.mark.parametrize("reads_rules", [True, False])
+def test_of_two_compared_values_the_rarer_does_not_run_ahead(store, flows, limits, reads_rules):
     plant = Plant(store, rules=["require telemetry.flow <= reported.most"])
+    plant.needs = plant.needs if reads_rules else None
     for n in range(41):
         plant.put(vats(9) + ["own"] * (n % flows == 0), [n])
         plant.put(["own"] * (n % limits == 0), [n], "most", Kind.PROPERTY)
