@@ -46,9 +46,12 @@ class Watchdog:
 
     @pytest.hookimpl(trylast=True)
     def pytest_exception_interact(self, node):
-        if self._settings:
+        if self._settings and not self._settings.func_only:
             node.ihook.pytest_timeout_set_timer(item=node, settings=self._settings)
 
     def pytest_runtest_logfinish(self):
         self._settings = None
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_timeout_cancel_timer(self):
         faulthandler.cancel_dump_traceback_later()
