@@ -4,6 +4,8 @@ import asyncio
 import inspect
 import pickle
 import shutil
+import subprocess
+import sys
 import threading
 from collections.abc import AsyncGenerator, Iterator
 from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
@@ -269,14 +271,39 @@ def test_a_stream_that_another_thread_drops_is_closed_while_the_client_runs():
         assert closed.wait(60)
 
 
-def test_unfinished_submitting_ends_with_its_client(node, identity):
+def test_unfinished_submitting_ends_with_its_client_and_has_unknown_outcomes(node, identity):
     with connect_sync(node.address, insecure=True, verify=False, identity=identity) as ledger:
         next(outcomes := ledger.submit_many(updates(3), window=1))
+        ledger.twins.batcher().__enter__()
     assert not asyncio.all_tasks(ledger._thread._loop)
-    outcomes.close()
+    with pytest.raises(CancelledError, match="may have taken effect"):
+        next(outcomes)
 
 
-def test_a_call_that_pauses_while_its_client_is_closed_is_cancelled():
+def test_the_loops_own_thread_is_refused_a_call_but_may_drop_the_client():
+    async def call():
+        garbage.clear()
+        thread.run(asyncio.sleep(0))
+
+    with LoopThread() as thread:
+        garbage = [thread.enter(nullcontext())]
+        garbage[0].__enter__()
+        with pytest.raises(LedgerError, match="a callback or finalizer"):
+            thread.run(call())
+
+
+@pytest.mark.slow
+def test_a_program_that_never_closes_its_client_exits(node):
+    program = (
+        "from twinledger.client import connect_sync\n"
+        f"client = connect_sync({node.address!r}, insecure=True, verify=False)\n"
+        "print(next(twins := client.__enter__().twins.list()).id)"
+    )
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True)
+    assert (done.stdout, done.stderr) == (b"twin-1\n", b"")
+
+
+def test_a_call_that_pauses_while_its_client_is_closed_may_have_taken_effect():
     pausing = threading.Event()
 
     async def pause():
@@ -288,6 +315,7 @@ def test_a_call_that_pauses_while_its_client_is_closed_is_cancelled():
             call = other.submit(thread.run, pause())
             pausing.wait()
         assert isinstance(call.exception(60), CancelledError)
+        assert "may have taken effect" in str(call.exception())
 
 
 def test_a_forgotten_with_is_answered_with_the_right_form() -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import sys
 import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable, Iterator
@@ -17,6 +18,7 @@ from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.sending.signing import Draft
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.files import platform
+from twinledger.ledger.errors import Code, LedgerError
 
 Result = TypeVar("Result")
 Item = TypeVar("Item")
@@ -24,6 +26,9 @@ Item = TypeVar("Item")
 _CHUNK: Final = 64
 _CHUNK_SECONDS: Final = 0.02
 """Bound on reading one chunk: a slow source must not delay the outcomes of earlier items."""
+_ENDING_SECONDS: Final = 5.0
+_INTERRUPTED: Final = "this client has been closed; what it was sending may have taken effect"
+"""The text of a `CancelledError`. A plain `LedgerError` would mean that a write had no effect."""
 
 
 def _run_loop(created: Future[asyncio.AbstractEventLoop]) -> None:
@@ -36,6 +41,11 @@ def _run_loop(created: Future[asyncio.AbstractEventLoop]) -> None:
     with closing(loop):
         created.set_result(loop)
         loop.run_forever()
+        if tasks := asyncio.all_tasks(loop):  # such as that of another thread's batcher
+            for task in tasks:
+                task.cancel()
+            loop.run_until_complete(asyncio.wait(tasks, timeout=_ENDING_SECONDS))
+        loop.run_until_complete(loop.shutdown_asyncgens())
 
 
 class LoopThread:
@@ -61,10 +71,14 @@ class LoopThread:
         self._is_closed = True
         for call in self._calls.copy():  # other threads would wait for a loop that has stopped
             call.cancel()
-        ending = asyncio.run_coroutine_threadsafe(self._loop.shutdown_asyncgens(), self._loop)
-        platform.result_of(ending)
         self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
+        if self._is_reachable:
+            self._thread.join()
+
+    @property
+    def _is_reachable(self) -> bool:
+        """Whether waiting for the loop can end. A finalizer may run in its thread, or after it."""
+        return not sys.is_finalizing() and threading.get_ident() != self._thread.ident
 
     @contextmanager
     def enter(self, context: AbstractAsyncContextManager[Result]) -> Iterator[Result]:
@@ -73,10 +87,11 @@ class LoopThread:
         try:
             yield result
         finally:
-            try:
-                self.run(self._close_streams())
-            finally:
-                self.run(context.__aexit__(None, None, None))
+            if self._is_reachable:
+                try:
+                    self.run(self._close_streams())
+                finally:
+                    self.run(context.__aexit__(None, None, None))
 
     async def _close_streams(self) -> None:
         """Closes the streams that callers left unfinished, while their connections are open."""
@@ -88,10 +103,12 @@ class LoopThread:
 
     def run(self, awaitable: Awaitable[Result]) -> Result:
         """Runs an awaitable on the loop and returns its result; BAD_REQUEST once it is closed."""
-        if self._is_closed:
+        if self._is_closed or not self._is_reachable:
             if inspect.iscoroutine(awaitable):
                 awaitable.close()
-            raise client_closed()
+            if self._is_closed:
+                raise client_closed()
+            raise LedgerError(Code.BAD_REQUEST, "a callback or finalizer cannot use its client")
         with from_this_line():
             future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)
         try:
@@ -99,6 +116,8 @@ class LoopThread:
             if self._is_closed:  # since the check above
                 future.cancel()
             return platform.result_of(future)
+        except CancelledError:  # another thread has closed the client
+            raise CancelledError(_INTERRUPTED) from None
         except BaseException:
             # Ctrl-C ends the wait; the task must end too.
             future.cancel()
@@ -122,9 +141,9 @@ class LoopThread:
         finally:
             if items in self._streams and not self._is_closed:
                 self._streams.discard(items)
-                # The garbage collector gets here in any thread, also in the loop's own or one that
-                # it needs. Those must not wait for the loop, which closes a dropped stream itself.
-                if threading.get_ident() == reader:
+                # The garbage collector gets here in any thread, also in one that the loop needs.
+                # Those must not wait for the loop, which closes a dropped stream itself.
+                if threading.get_ident() == reader and self._is_reachable:
                     self.run(items.aclose())
 
     async def _next(self, items: AsyncGenerator[Item, None]) -> Item:
@@ -157,8 +176,7 @@ class LoopThread:
 
         drafts = until_it_fails()
         room = window
-        with closing(self.iterate(_running(pipeline))) as running:
-            next(running)
+        with self._sending(pipeline):
             while chunk := _chunk(drafts, room):
                 try:
                     outcomes, room = self.run(_exchange(pipeline, chunk))
@@ -170,6 +188,17 @@ class LoopThread:
                 yield from outcomes
         if failure is not None:
             raise failure
+
+    @contextmanager
+    def _sending(self, pipeline: Pipeline) -> Iterator[None]:
+        with closing(self.iterate(stream := _running(pipeline))) as running:
+            next(running)
+            try:
+                yield
+            except LedgerError as error:
+                if stream in self._streams:
+                    raise
+                raise CancelledError(_INTERRUPTED) from error
 
 
 async def _awaited(awaitable: Awaitable[Result]) -> Result:
