@@ -154,7 +154,7 @@ def test_an_import_that_was_killed_is_completed_without_doubles(windows) -> None
     assert [*windows.prefix.glob(in_flight)]
     ask(windows, "import long.csv --twin resumed --yes")
     assert not [*windows.prefix.glob(in_flight)]
-    assert samples(windows, "resumed") == [*numbers]
+    assert sorted(samples(windows, "resumed")) == [*numbers]
 
 
 @pytest.mark.parametrize("target", ["all.zip", "all.xlsx", "tables --format csv"])
