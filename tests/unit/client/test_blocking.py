@@ -256,18 +256,20 @@ def test_an_unfinished_iterator_may_be_collected_in_the_clients_own_thread(node,
         assert ledger.twins.update("pump-7", set={"flow": 13.0}).committed
 
 
-def test_a_stream_that_another_thread_drops_is_closed_while_the_client_runs():
-    closed = threading.Event()
+def test_a_stream_that_another_thread_drops_is_closed_without_holding_it_up():
+    dropped, closed = threading.Event(), threading.Event()
 
     async def items():
         try:
             yield
         finally:
-            closed.set()
+            if dropped.wait(60):
+                closed.set()
 
     with LoopThread() as thread, ThreadPoolExecutor(1) as other:
         next(stream := thread.iterate(items()))
         other.submit(stream.close).result()
+        dropped.set()
         assert closed.wait(60)
 
 
@@ -308,7 +310,10 @@ def test_a_call_that_pauses_while_its_client_is_closed_may_have_taken_effect():
 
     async def pause():
         pausing.set()
-        await asyncio.Event().wait()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            call.exception(60)  # the caller does not depend on this task's end
 
     with ThreadPoolExecutor(1) as other:
         with LoopThread() as thread:
