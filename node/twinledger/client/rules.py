@@ -347,7 +347,7 @@ class RuleRegistry:
                 ):
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
         members = [each.name for each in state.consortium.members]
-        checked = await check(members=members, default_edition=state.protocol_in_force)
+        checked = await check(members=members, default_edition=min(state.protocol_in_force, 2))
         if checked.definition.HasField("second"):
             (state.protocol or GENESIS_PROTOCOL).require(2, state.height + 1)
         return checked

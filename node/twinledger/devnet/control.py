@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.client import connect
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.consortium.governance.protocol import STABLE_VERSION
 from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
@@ -26,7 +26,7 @@ from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
-from twinledger.devnet.upgrading import put_newest_in_force
+from twinledger.devnet.upgrading import put_in_force
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
@@ -242,8 +242,10 @@ class Devnet:
             await self.restart(node.name)
         return nodes
 
-    async def upgrade_protocol(self, views: Sequence[NodeView]) -> list[str]:
-        """Puts the newest protocol in force on a devnet that is up; returns warnings.
+    async def upgrade_protocol(
+        self, views: Sequence[NodeView], version: int = STABLE_VERSION
+    ) -> list[str]:
+        """Puts a newer protocol in force on a devnet that is up; returns warnings.
 
         Nodes of an earlier release are restarted one by one. A mirror that ran beside them may be
         of that release too, so it is stopped.
@@ -251,7 +253,7 @@ class Devnet:
         outdated = [
             view.entry
             for view in _on_ledger(views)
-            if view.status and NEWEST_VERSION not in view.status.protocol_versions
+            if view.status and version not in view.status.protocol_versions
         ]
         if outdated and (mirror := self.mirror.find()):
             _stop({mirror: MIRROR}, STOP_SECONDS)
@@ -261,7 +263,7 @@ class Devnet:
             await self.restart(node.name)
         if outdated:
             await self.up()
-        return await put_newest_in_force(self.layout)
+        return await put_in_force(self.layout, version)
 
     def stop_retired(self) -> DownReport:
         """Stops the retired nodes that still run."""

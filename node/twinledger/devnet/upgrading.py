@@ -1,4 +1,4 @@
-"""The vote of a devnet's admins for the newest protocol version."""
+"""The vote of a devnet's admins for a newer protocol version."""
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
@@ -8,7 +8,7 @@ from twinledger.client import Ledger, connect, operations
 from twinledger.client.internal.governing import FILLER_BLOCKS, ask_readiness, fill_blocks
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.consortium.governance.protocol import STABLE_VERSION
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
@@ -16,8 +16,8 @@ _SPARE_BLOCKS: Final = (0, 100, 2_000)
 """The room for others' writes during the vote, at each attempt."""
 
 
-async def put_newest_in_force(layout: Layout) -> list[str]:
-    """Has the admins of a running devnet put the newest protocol in force; returns warnings.
+async def put_in_force(layout: Layout, version: int) -> list[str]:
+    """Has the admins of a running devnet put a newer protocol in force; returns warnings.
 
     Raises:
         LedgerError: NODES_NOT_READY if nodes that the devnet does not start are needed.
@@ -29,24 +29,24 @@ async def put_newest_in_force(layout: Layout) -> list[str]:
         admins = [await stack.enter_async_context(each) for each in connecting]
         await admins[0].catch_up()
         now = await admins[0].consortium(allow_uncertified=True)
-        if now.protocol_in_force >= NEWEST_VERSION:
+        if now.protocol_in_force >= version:
             return []
-        readiness = await ask_readiness(admins[0], now.consortium, NEWEST_VERSION)
+        readiness = await ask_readiness(admins[0], now.consortium, version)
         readiness.require_enough()
         warnings = [
             f"{node} stops: it is not ready for the new protocol." for node in readiness.not_ready
         ]
-        if now.protocol is not None and now.protocol.version < NEWEST_VERSION:
+        if now.protocol is not None and now.protocol.version < version:
             warnings += [
                 f"The vote for the protocol has voided proposal {each.number}."
                 for each in await admins[0].proposals()
                 if now.status_of(each, admins[0].now_us) == Status.OPEN
             ]
-        await vote_for_newest(admins)
+        await vote_for_newest(admins, version)
         return warnings
 
 
-async def vote_for_newest(admins: Sequence[Ledger]) -> None:
+async def vote_for_newest(admins: Sequence[Ledger], version: int = STABLE_VERSION) -> None:
     """Passes that vote with these admins, one for each member, and makes the blocks up to it.
 
     Raises:
@@ -55,29 +55,29 @@ async def vote_for_newest(admins: Sequence[Ledger]) -> None:
     ledger = admins[0]
     for spare_blocks in _SPARE_BLOCKS[:-1]:
         with suppress_codes(Code.PROTOCOL_NOT_LATER):  # others' writes overtook the vote
-            begins = await _agree(admins, spare_blocks)
+            begins = await _agree(admins, version, spare_blocks)
             break
     else:
-        begins = await _agree(admins, _SPARE_BLOCKS[-1])
+        begins = await _agree(admins, version, _SPARE_BLOCKS[-1])
     height = await ledger.linearize()
     if begins - height > FILLER_BLOCKS:
-        detail = f"protocol {NEWEST_VERSION}, which is agreed and begins with block {begins:,}"
+        detail = f"protocol {version}, which is agreed and begins with block {begins:,}"
         raise LedgerError(Code.PROTOCOL_TOO_OLD, f"it needs {detail}")
     await fill_blocks(ledger, height, begins - 1, FILLER_BLOCKS)
 
 
-async def _agree(admins: Sequence[Ledger], spare_blocks: int) -> int:
-    """Votes for the newest protocol unless it is agreed on; returns its first block."""
+async def _agree(admins: Sequence[Ledger], version: int, spare_blocks: int) -> int:
+    """Votes for a newer protocol unless it is agreed on; returns its first block."""
     height = await admins[0].linearize()
     now = await admins[0].consortium(allow_uncertified=True)
-    if now.protocol is not None and now.protocol.version >= NEWEST_VERSION:
+    if now.protocol is not None and now.protocol.version >= version:
         return now.protocol.activation_height
-    needed = now.plan(ChangeProtocol(NEWEST_VERSION, now.height + 2)).approvals_needed
+    needed = now.plan(ChangeProtocol(version, now.height + 2)).approvals_needed
     if len(admins) < needed:
         detail = f"{needed} members must vote, and the devnet has the keys of {len(admins)}"
         raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
     begins = max(height, now.height) + needed + 1 + spare_blocks
-    planned = now.plan(ChangeProtocol(NEWEST_VERSION, begins))
+    planned = now.plan(ChangeProtocol(version, begins))
     receipt = await admins[0].submit(operations.propose(planned.ground, planned.change))
     vote = operations.vote(int(receipt.events[0].subject), planned.hash, approve=True)
     for admin in admins[1:needed]:

@@ -11,7 +11,7 @@ from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
+from twinledger.consortium.governance.protocol import STABLE_VERSION, load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
@@ -43,9 +43,9 @@ def append(chain: Chain, operations: Iterable[Operation]) -> None:
 
 
 def use_newest_protocol(chain: Chain) -> None:
-    """Has the chain's only member vote for the newest protocol that this program knows."""
+    """Has the chain's only member vote for the newest protocol that is no preview."""
     state = chain.stores.chain
-    if (version := max(KNOWN_VERSIONS)) > 1:
+    if (version := STABLE_VERSION) > 1:
         ground = ground_of(load_consortium(state), load_protocol(state))
         append(chain, [op.propose(ground, ChangeProtocol(version, chain.height + 2))])
         if load_protocol(state).version != version:

@@ -26,10 +26,10 @@ def genesis_of_format_2(
     return genesis
 
 
-def upgraded(chain: Chain | None = None) -> Chain:
-    """Has `utility` and `maker` vote for protocol 2 from the next block on."""
+def upgraded(chain: Chain | None = None, version: int = 2) -> Chain:
+    """Has `utility` and `maker` vote for a protocol from the next block on."""
     chain = chain or Chain()
-    passing(chain, ChangeProtocol(2, chain.newest.header.height + 3))
+    passing(chain, ChangeProtocol(version, chain.newest.header.height + 3))
     return chain
 
 

@@ -78,10 +78,10 @@ class Mirrored:
         self.store_newest()
         return results
 
-    def upgrade(self) -> None:
-        """Stores the two blocks in which the members vote for protocol 2, from the next one on."""
+    def upgrade(self, version: int = 2) -> None:
+        """Stores the two blocks in which the members vote for a protocol, from the next one on."""
         chain = self.chain
-        self.append(proposing(chain, ChangeProtocol(2, chain.newest.header.height + 3)))
+        self.append(proposing(chain, ChangeProtocol(version, chain.newest.header.height + 3)))
         number = proposals.count(chain.state)
         self.run(vote(number, proposal_of(chain, number).plan, approve=True), by=[MAKER])
 

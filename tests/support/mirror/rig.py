@@ -70,9 +70,9 @@ class Rig:
         self.wait_for(receipt.height)
         return receipt
 
-    def upgrade(self) -> None:
-        """Passes the vote for protocol 2, from the next block on."""
-        plan = self.ledger.consortium().plan(ChangeProtocol(2, self.ledger.linearize() + 2))
+    def upgrade(self, version: int = 2) -> None:
+        """Passes the vote for a protocol, from the next block on."""
+        plan = self.ledger.consortium().plan(ChangeProtocol(version, self.ledger.linearize() + 2))
         self.write(op.propose(plan.ground, plan.change))
 
     def wait_for(self, height: int) -> None:

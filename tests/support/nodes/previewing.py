@@ -51,10 +51,10 @@ class Site(Plant):
         Profile(node.genesis.chain_id, (trusted,), key=key).save(self.profile_file)
         self.type("model", "add", self.file("models.json", MODELS))
 
-    def upgrade(self) -> None:
+    def upgrade(self, version: int = 2) -> None:
         async def vote() -> None:
             async with self.connect() as ledger:
-                await vote_for_newest([ledger])
+                await vote_for_newest([ledger], version)
 
         asyncio.run(vote())
 

@@ -14,7 +14,7 @@ from tests.support.execution.chain import START_US, Chain, member, signer, two_m
 from tests.support.ledger.refusals import refused
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
 from twinledger.consortium.files.genesis import Genesis, build, chain_id
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
@@ -83,7 +83,7 @@ def test_the_consortium_is_in_the_state_that_genesis_writes():
     }
 
 
-@pytest.mark.parametrize("protocol", sorted(KNOWN_VERSIONS))
+@pytest.mark.parametrize("protocol", [1, 2])
 def test_a_chain_begins_with_the_protocol_that_is_the_format_of_its_genesis(protocol):
     genesis = Genesis.parse(build("n", START_US, [member("a", 1)], protocol=protocol))
     assert json.loads(genesis.body)["format"] == genesis.protocol == protocol

@@ -22,7 +22,7 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.consortium.governance.protocol import STABLE_VERSION
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files import paths
 from twinledger.files.signed_files import (
@@ -88,8 +88,8 @@ def genesis() -> None:
 )
 @click.option(
     "--protocol",
-    type=click.IntRange(1, NEWEST_VERSION),
-    default=NEWEST_VERSION,
+    type=click.IntRange(1, STABLE_VERSION),
+    default=STABLE_VERSION,
     show_default=True,
     help="The protocol version to begin with. Choose 1 if anybody still runs release 1.0.0.",
 )

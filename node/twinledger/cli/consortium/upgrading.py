@@ -16,7 +16,7 @@ from twinledger.client.internal.governing import (
     fill_blocks,
 )
 from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, Protocol
+from twinledger.consortium.governance.protocol import STABLE_VERSION, Protocol
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -49,7 +49,7 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
             if not force:
                 (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
             height = await fill_blocks(ledger, height, protocol.activation_height - 1, blocks)
-        elif protocol.version < NEWEST_VERSION:
+        elif protocol.version < STABLE_VERSION:
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
         return protocol, height
 

@@ -16,10 +16,12 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.state import StateView, split_leaf
 
 PROTOCOL_KEY: Final = b"protocol"
-KNOWN_VERSIONS: Final = frozenset({1, 2})
+KNOWN_VERSIONS: Final = frozenset({1, 2, 3})
 """The protocol versions that this program implements."""
 NEWEST_VERSION: Final = max(KNOWN_VERSIONS)
-"""The version with which a new ledger begins."""
+"""The version that this program's clients say they understand."""
+STABLE_VERSION: Final = 2
+"""The version with which a new ledger begins. Later ones are previews, which only a vote brings."""
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)
 

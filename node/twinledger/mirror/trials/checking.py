@@ -74,7 +74,7 @@ def checked(view: View, text: str) -> Checked:
         others=_accepted_derives(view),
         properties=_properties(view, definition),
         members=[each.name for each in consortium.current(view).members],
-        default_edition=consortium.protocol_in_force(view),
+        default_edition=min(consortium.protocol_in_force(view), 2),
     )
     if result.definition.HasField("second"):
         consortium.protocol(view).require(2, view.newest_height + 1)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, load_protocol
+from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION, load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
@@ -211,7 +211,7 @@ class Caller:
 
         Ask after reading: the answer can only change from False to True.
         """
-        if self.protocol >= NEWEST_VERSION:
+        if self.protocol >= STABLE_VERSION:
             return False
         chain = self._authenticator.chain
         return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) > self.protocol
