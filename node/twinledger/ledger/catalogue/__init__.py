@@ -21,6 +21,7 @@ from twinledger.ledger.catalogue.identities import IDENTITIES
 from twinledger.ledger.catalogue.mirror import MIRROR
 from twinledger.ledger.catalogue.models import MODELS
 from twinledger.ledger.catalogue.node import NODE
+from twinledger.ledger.catalogue.private_series import PRIVATE_SERIES
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.rules import RULES
@@ -37,6 +38,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Rules": RULES,
     "Approvals": APPROVALS,
     "Private values and files": CONTENT,
+    "Private series": PRIVATE_SERIES,
     "Holders of private values and files": HOLDERS,
     "Identities": IDENTITIES,
     "Governance": GOVERNANCE,
@@ -57,5 +59,5 @@ CATALOGUE: dict[Code, Entry] = {
 
 REJECTIONS: frozenset[Code] = frozenset(
     [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *RULES, *IDENTITIES, *GOVERNANCE]
-).union(CONTENT, APPROVALS)
+).union(CONTENT, APPROVALS, PRIVATE_SERIES)
 """The codes with which execution refuses a transaction because of its content."""

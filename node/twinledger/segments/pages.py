@@ -1,0 +1,173 @@
+"""A page: up to 256 neighbouring leaves with their salts, packed as columns."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Container, Iterator, Sequence, Sized
+from hashlib import shake_128
+from itertools import accumulate, chain
+from typing import Any, Final
+
+from twinledger.ledger.canonical import decode, encode
+from twinledger.segments import columns, tree
+from twinledger.segments.columns import OTHERS, pack_column, unpack_column
+from twinledger.segments.leaves import SALT_BYTES, Leaf, bad_segment
+from twinledger.twins.private.keys import slot_of
+
+LEAVES_MAX: Final = 256
+_BLANK: Final = 19
+_HAS_NOTES: Final = 32
+_SEED_BYTES: Final = 32
+_HASH_BYTES: Final = 32
+_FEW_SAMPLES: Final = 8
+"""Below so many samples a leaf, choosing a kind for each leaf costs more than it saves."""
+
+
+class Page:
+    """Leaves with their salts and nodes.
+
+    Attributes:
+        leaves: The leaves, ascending by key.
+        node: The node above them.
+    """
+
+    def __init__(self, leaves: list[Leaf], salts: bytes = b"") -> None:
+        """Takes the salts as they are packed, or draws new ones. Raises a LedgerError."""
+        self.leaves = leaves
+        self._packed_salts = salts or b"\x00" + secrets.token_bytes(_SEED_BYTES)
+        self._salts = _unpack_salts(self._packed_salts, leaves)
+        self._nodes = list(map(Leaf.node, leaves, self._salts))
+        self.node = tree.root_of_leaves(self._nodes)
+
+    def without(self, slots: Container[int]) -> Page:
+        """Returns the page with blanks for the leaves of some bindings; itself if it has none.
+
+        The seed is left out, or a holder could find a blank's few samples by trying them all.
+        """
+        if not any(slot_of(each.key) in slots and not each.blank for each in self.leaves):
+            return self
+        leaves = [
+            Leaf(leaf.key, blank=node[-_HASH_BYTES:]) if slot_of(leaf.key) in slots else leaf
+            for leaf, node in zip(self.leaves, self._nodes, strict=True)
+        ]
+        kept = [salt for leaf, salt in zip(leaves, self._salts, strict=True) if not leaf.blank]
+        return Page(leaves, b"\x01" + b"".join(kept))
+
+    def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
+        """Returns the excerpt for some ascending keys. A blank is cut off."""
+        wanted = set(keys)
+
+        def subtree(leaf: Leaf, salt: bytes, node: bytes) -> tree.Subtree:
+            if leaf.key not in wanted or leaf.blank:
+                return node, 1, None
+            if shows_body(leaf):
+                return node, 1, [tree.BODY + node[:8] + leaf.body(salt)]
+            return node, 1, [tree.SUMMARY + node[:8] + leaf.summary(salt)]
+
+        subtrees = map(subtree, self.leaves, self._salts, self._nodes)
+        return tree.excerpt_of(tree.join_subtrees(subtrees, keys))
+
+    def pack(self) -> bytes:
+        """Returns its bytes, not yet compressed."""
+        leaves, rest = self.leaves, list[object]()
+        kinds, numbers = _numbers_of(leaves)
+        for position, leaf in enumerate(leaves):
+            if leaf.blank:
+                kinds[position] = _BLANK
+                rest.append(leaf.blank)
+            elif kinds[position] == OTHERS:
+                rest.append(leaf.values)
+            if leaf.notes:
+                kinds[position] += _HAS_NOTES
+                rest.append(leaf.notes)
+        return encode(
+            [
+                pack_column([each.key for each in leaves]),
+                bytes(kinds),
+                pack_column([len(each.values) for each in leaves]),
+                self._packed_salts,
+                pack_column(list(chain.from_iterable(each.times_us for each in leaves))),
+                pack_column(numbers),
+                pack_column(list(chain.from_iterable(each.segments for each in leaves))),
+                encode(rest),
+            ]
+        )
+
+    @classmethod
+    def unpack(cls, raw: bytes, leaves: int, samples: int) -> Page:
+        """Reads a page that must have so many leaves and samples, or raises a LedgerError."""
+        items: Any = decode(raw)
+        if type(items) is not list or list(map(type, items)) != [bytes] * 8:
+            raise bad_segment("a page is malformed")
+        keys, kinds, counts, salts, times, numbers, segments, rest = items
+        keys, counts, rest = (
+            unpack_column(keys, leaves),
+            unpack_column(counts, leaves),
+            decode(rest),
+        )
+        is_counted = len(kinds) == leaves and min(counts) >= 0 and sum(counts) == samples
+        if not is_counted or min(keys) < 0 or not salts or type(rest) is not list:
+            raise bad_segment("a page is malformed")
+        times = unpack_column(times, samples)
+        segments = unpack_column(segments, samples if segments else 0)
+        spans = list(map(slice, accumulate(counts, initial=0), accumulate(counts)))
+        is_uniform = len(set(kinds)) == 1 and kinds[0] < OTHERS and not rest
+        values = []
+        if is_uniform:
+            values = columns.from_numbers(kinds[0], unpack_column(numbers, samples))
+        result = [
+            Leaf(key, times[span], values[span], segments[span], [])
+            for key, span in zip(keys, spans, strict=True)
+        ]
+        if not is_uniform:
+            _fill(result, kinds, numbers, iter(rest))
+        return cls(result, salts)
+
+
+def _unpack_salts(raw: bytes, leaves: list[Leaf]) -> list[bytes]:
+    count = sum([not each.blank for each in leaves])
+    size, salts = count * SALT_BYTES, raw[1:]
+    if raw[0] == 0 and len(salts) == _SEED_BYTES:
+        salts = shake_128(salts).digest(size)
+    elif raw[0] != 1 or len(salts) != size:
+        raise bad_segment("a page's salts are malformed")
+    each_salt = iter([salts[start : start + SALT_BYTES] for start in range(0, size, SALT_BYTES)])
+    return [b"" if leaf.blank else next(each_salt) for leaf in leaves]
+
+
+def _numbers_of(leaves: list[Leaf]) -> tuple[bytearray, list[int]]:
+    """Returns the kind of each leaf's values, and the ints of all."""
+    values = list(chain.from_iterable(each.values for each in leaves))
+    if len(values) < _FEW_SAMPLES * len(leaves):
+        kind, numbers = columns.to_numbers(values)
+        if kind != OTHERS:
+            return bytearray([kind]) * len(leaves), numbers
+    kinds, parts = zip(*(columns.to_numbers(each.values) for each in leaves), strict=True)
+    return bytearray(kinds), list(chain.from_iterable(parts))
+
+
+def _fill(leaves: list[Leaf], kinds: bytes, packed: bytes, rest: Iterator[Any]) -> None:
+    """Gives leaves that have their times the rest, whatever their kinds."""
+    pairs = list(zip(leaves, kinds, strict=True))
+    total = sum(len(leaf.times_us) for leaf, kind in pairs if kind & ~_HAS_NOTES < OTHERS)
+    numbers, start = unpack_column(packed, total), 0
+    for leaf, flagged in pairs:
+        kind, count = flagged & ~_HAS_NOTES, len(leaf.times_us)
+        if flagged == _BLANK and not count:
+            leaf.blank = _take(rest, bytes, _HASH_BYTES)
+        elif kind == OTHERS:
+            leaf.values = _take(rest, list, count)
+        else:
+            leaf.values = columns.from_numbers(kind, numbers[start : start + count])
+            start += count
+        if flagged & _HAS_NOTES:
+            leaf.notes = _take(rest, list)
+    if list(rest):
+        raise bad_segment("a page is malformed")
+
+
+def _take(rest: Iterator[Any], kind: type[Sized], length: int | None = None) -> Any:
+    item: Any = next(rest, None)
+    if type(item) is not kind or length not in (None, len(item)):
+        raise bad_segment("a page is malformed")
+    return item

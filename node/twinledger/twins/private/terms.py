@@ -1,0 +1,113 @@
+"""The former model and access rules of twins with private series.
+
+Readers judge a segment by the terms before its block. A node that joined by a snapshot has no
+earlier state, so the present one keeps them, as a list that is linked by heights.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from twinledger.ledger.canonical import INT_MAX, MapForm
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.frozen import frozen
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import StateView, decode_leaf, split_leaf
+from twinledger.twins.fleets import fleet_key
+from twinledger.twins.policy import policy_key
+from twinledger.twins.private.bindings import SeriesBinding, find_private_twin
+from twinledger.twins.reading import load_twin
+from twinledger.twins.records import TwinRecord
+
+FORMER_TERMS: Final[bytes] = b"former-terms/"
+FORMER_FLEETS: Final[bytes] = b"former-fleet/"
+
+_FORM: Final = MapForm(model=str, policy=bytes, previous=int, retired=bool, salt=bytes)
+
+
+class FormerTerms(NamedTuple):
+    """A twin's terms before a block that changed them. `previous` is the last such block, or 0."""
+
+    model: str
+    policy: bytes
+    previous: int
+    retired: bool
+    salt: bytes
+
+    def encode(self) -> bytes:
+        """Returns the canonical leaf."""
+        return _FORM.encode(*self)
+
+    @classmethod
+    def decode(cls, raw: bytes) -> FormerTerms:
+        """Reads the canonical leaf, or raises DATA_DAMAGED."""
+        return cls(*split_leaf(_FORM, raw))
+
+
+def former_terms_key(twin_id: str, height: int) -> bytes:
+    """Returns the state key of a twin's terms before a block that changed them."""
+    return FORMER_TERMS + f"{twin_id}/#{height}".encode()
+
+
+def former_fleet_key(member: str, height: int = 0) -> bytes:
+    """Returns the key of a member's fleet rules before a block, or else that of the last height."""
+    return FORMER_FLEETS + (f"{member}/#{height}" if height else member).encode()
+
+
+def fleet_changed(state: StateView, member: str) -> int:
+    """Returns the last height that changed a member's fleet rules since any series was private."""
+    raw = state.get(former_fleet_key(member))
+    height = 0 if raw is None else decode_leaf(raw)
+    if not isinstance(height, int):
+        raise LedgerError(Code.DATA_DAMAGED, "the record of former fleet rules")
+    return height
+
+
+def _former_fleet(state: StateView, member: str, height: int) -> tuple[int, bytes]:
+    match decode_leaf(state.get(former_fleet_key(member, height)) or b""):
+        case [int(previous), bytes(fleet)]:
+            return previous, fleet
+    raise LedgerError(Code.DATA_DAMAGED, "the record of former fleet rules")
+
+
+@frozen
+class TwinTerms:
+    """A twin as it was before a block, and a view of the state with its access rules of then.
+
+    Attributes:
+        twin: Its record, of which the owner, the model and `retired` are those of then.
+        heights: The blocks before which its terms were the same, as far as the state knows.
+    """
+
+    twin: TwinRecord
+    heights: range
+    _state: StateView
+    _former: dict[bytes, bytes]
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key of the state."""
+        return self._former[key] or None if key in self._former else self._state.get(key)
+
+
+def terms_before(
+    state: StateView, twin_id: TwinId, binding: SeriesBinding, height: int
+) -> TwinTerms:
+    """Returns the terms of a binding before a block from 1, given that state or any later one.
+
+    A sale freezes them, so that the seller's late samples count and the buyer adds none.
+    """
+    twin, private = load_twin(state, twin_id), find_private_twin(state, twin_id)
+    former: dict[bytes, bytes] = {}
+    changed, last = binding.sold or (private.changed if private else 0), INT_MAX
+    while changed >= min(height, binding.sold or height):
+        terms = FormerTerms.decode(state.get(former_terms_key(twin_id, changed)) or b"")
+        twin = replace(twin, model=terms.model, retired=terms.retired)
+        former[policy_key(twin_id)] = terms.policy
+        last, changed = last if changed == binding.sold else changed, terms.previous
+    fleet = fleet_changed(state, binding.owner)
+    while fleet >= height:
+        last = min(last, fleet)
+        fleet, former[fleet_key(binding.owner)] = _former_fleet(state, binding.owner, fleet)
+    heights = range(max(changed, fleet) + 1, last + 1)
+    return TwinTerms(replace(twin, owner=binding.owner), heights, state, former)
