@@ -685,7 +685,8 @@ TOTALS_KEY = (
 CORRECTION_KEY = TOTALS_KEY.replace("totals/", "correction/") + r"/#[1-9][0-9]*"
 # How the keys of the state tree begin.
 STATE_KEY = (
-    rb"(consortium|configuration|protocol|proposals|approvals)\Z|(identity|proposal|recovery"
+    rb"(consortium|configuration|protocol|allowances|proposals|approvals)\Z|(identity|proposal|recovery"
+    rb"|allowance-used"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
     rb"|correction|recount|fleet|relationship-types|approval|open-approvals"

@@ -5,7 +5,7 @@ That history is proven to be complete.
 
 from contextlib import aclosing
 
-from twinledger.client import Expired, Ledger, SignedTransaction, TwinUpdate, Wait
+from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, TwinUpdate, Wait
 from twinledger.client.internal.writing import receipt_of, settle, writer_of
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -28,9 +28,23 @@ async def settled_height(ledger: Ledger, pending: Pending) -> int:
         status = await writer.relay(transaction, Wait.CERTIFIED, None)
         return (await writer.warn_after(receipt_of(status))).height
 
+    async def look_up() -> int | None:
+        try:
+            return await _look_up(ledger, pending)
+        except LedgerError as error:
+            if error.code is Code.READING_UNCERTAIN:
+                # Block time may have passed its expiry only just now. Then a node can confirm that.
+                try:
+                    return await submit(pending.transaction)
+                except (Expired, Rejected):
+                    raise
+                except LedgerError:
+                    pass
+            raise
+
     return await settle(
         submit(pending.transaction),
-        look_up=lambda: _look_up(ledger, pending),
+        look_up=look_up,
         has_aged=lambda: ledger.now_us > pending.transaction.expires_at_us,
         make_block=lambda operation: submit(ledger.sign(operation)),
     )

@@ -12,6 +12,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.approvals import ApprovalPass
 from twinledger.execution.checks import check_chain, check_protocol, check_signers, check_time
 from twinledger.execution.faults import OwnState
+from twinledger.execution.metering import Meter
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import AuthorWork, Consumed, Fault, Update
 from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules, touched_twins
@@ -51,8 +52,15 @@ class BlockJudge:
     """
 
     def __init__(
-        self, state: OwnState, height: int, time_us: int, chain_id: bytes, agreed: Consortium
+        self,
+        state: OwnState,
+        height: int,
+        time_us: int,
+        chain_id: bytes,
+        agreed: Consortium,
+        meter: Meter | None = None,
     ) -> None:
+        """A trial needs no `meter`, which changes no outcome."""
         self.draft = Overlay(state)
         self.receipts: list[bytes] = []
         self.consumed: list[Consumed] = []
@@ -66,6 +74,7 @@ class BlockJudge:
         self._time_us = time_us
         self._chain_id = chain_id
         self._agreed = agreed
+        self._meter = meter
         self._used: set[TransactionId] = set()
         self._identities: dict[IdentityName, IdentityRecord] = {}
         """The authors' records in `draft`. An operation that may end a key empties it."""
@@ -144,8 +153,10 @@ class BlockJudge:
                 failed = rules.failed_operation  # else an approval's effect caused it
             author, detail = authors[0].identity, stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, failed, author, detail))
-            return encode_receipt(transaction.id, Outcome.REJECTED, [])
-        self.draft.merge(draft)
+            receipt = encode_receipt(transaction.id, Outcome.REJECTED, [])
+            if self._meter is not None:
+                self._meter.count(self.draft, transaction, authors[0], receipt, None)
+            return receipt
         for position, event in enumerate(events):
             if event.version > 0:  # only twins have versions
                 twin_id = TwinId(event.subject)
@@ -157,7 +168,11 @@ class BlockJudge:
         if rules is not None:
             self.refusals.extend(rules.done.refusals)
             effects += rules.done.effects
-        return encode_receipt(transaction.id, Outcome.COMMITTED, events, effects)
+        receipt = encode_receipt(transaction.id, Outcome.COMMITTED, events, effects)
+        if self._meter is not None:
+            self._meter.count(self.draft, transaction, authors[0], receipt, draft)
+        self.draft.merge(draft)
+        return receipt
 
     def _count_work(self, transaction: Transaction, author: IdentityRecord, budget: Budget) -> None:
         """Counts an executed transaction's work, also if it was rejected."""

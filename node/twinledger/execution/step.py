@@ -23,6 +23,7 @@ from twinledger.consortium.members import (
 from twinledger.consortium.recovery.opening import open_epoch
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
+from twinledger.execution.metering import Meter
 from twinledger.execution.prepare import Prepared, prepare
 from twinledger.execution.results import Block, Execution, Parent, StateReader
 from twinledger.execution.trees import update_trees
@@ -74,7 +75,7 @@ def step(
     height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
     refuse_unknown_protocol(state, height, knows)
     own = OwnState(state)
-    judge = BlockJudge(own, height, time_us, chain_id, agreed)
+    judge = BlockJudge(own, height, time_us, chain_id, agreed, Meter.of(state, height, time_us))
     for transaction in _candidates(block, prepared, agreed.limits, chain_id):
         if not judge.has_room_for(transaction):
             break

@@ -61,8 +61,7 @@ class LedgerError(Exception):
     def next_step(self) -> str:
         """A sentence that advises the reader on the next step."""
         entry = CATALOGUE[self.code]
-        special = entry.special_case
-        advice = special if special and self.fields.get("case") == special.name else entry
+        advice = next((it for it in entry.cases if it.name == self.fields.get("case")), entry)
         return self._next_step or advice.next_step
 
     @property

@@ -24,6 +24,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.consortium.configuration import CONFIGURATION_KEY
 from twinledger.consortium.convictions import CONVICTIONS, Conviction
+from twinledger.consortium.governance.allowances import ALLOWANCE_USED, ALLOWANCES_KEY, read_numbers
 from twinledger.consortium.governance.proposals import (
     COUNT_KEY,
     PROPOSALS,
@@ -346,6 +347,8 @@ TABLE = KindTable(
     _state_leaf(RECOVERIES, Readers.NOBODY_ELSE, read_recovery),
     _state_leaf(CONVICTIONS, Readers.NOBODY_ELSE, Conviction.decode),
     _state_leaf(ENDORSEMENTS, Readers.NOBODY_ELSE, decode_endorsement),
+    _state_leaf(ALLOWANCES_KEY, Readers.EVERYONE, read_numbers),
+    _state_leaf(ALLOWANCE_USED, Readers.NOBODY_ELSE, read_numbers),
     _state_leaf(OWN_CHANGES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_NODES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_KEYS, Readers.NOBODY_ELSE),

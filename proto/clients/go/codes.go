@@ -50,6 +50,8 @@ const (
 	ErrBlockFull Code = "BLOCK_FULL"
 	// ErrPoolFull: This node has too many transactions waiting to take another.
 	ErrPoolFull Code = "POOL_FULL"
+	// ErrAllowanceUsed: This member has used its daily allowance of bytes on the ledger.
+	ErrAllowanceUsed Code = "ALLOWANCE_USED"
 	// ErrDiskLow: This node is nearly out of disk space and only answers reads.
 	ErrDiskLow Code = "DISK_LOW"
 	// ErrNoLeader: No node is leading at the moment, and one must lead to put changes in order.
@@ -775,6 +777,7 @@ var catalogue = []catalogueEntry{
 	{ErrExecutionFault, "The transaction ran into an unexpected error and changed nothing", "Please report it with the transaction's id: every node's log says what went wrong, and where.", false},
 	{ErrBlockFull, "The block had no room left for the transaction, so it has had no effect yet", "Just wait: the nodes try again by themselves until it expires.", true},
 	{ErrPoolFull, "This node has too many transactions waiting to take another", "Wait a moment and send the same signed transaction again; it never takes effect twice.", true},
+	{ErrAllowanceUsed, "This member has used its daily allowance of bytes on the ledger", "Send it again at that time, or ask the members for more: `twinledger consortium propose allowance SIZE --profile PROFILE`. Voting, revoking, unsharing and erasing still work.", true},
 	{ErrDiskLow, "This node is nearly out of disk space and only answers reads", "Send it to another node; the operator should make room on the disk.", true},
 	{ErrNoLeader, "No node is leading at the moment, and one must lead to put changes in order", "Try again in a moment. The nodes elect a leader when more than half of them are up; if this lasts, ask their operators.", true},
 	{ErrStopping, "This node is stopping", "Send it to another node.", true},

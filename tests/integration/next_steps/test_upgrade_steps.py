@@ -122,9 +122,21 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgra
     user.type(*ADD_DELEGATE, *access)
     user.type("devnet", "restart", "utility-1", "--dir", devnet)
     status = answer(user, "node", "status", "--node", "utility-1", *access)
-    assert (status["protocol_versions"], status["protocol"]) == ([1, 2], 2)
+    assert (status["protocol_versions"], status["protocol"]) == ([1, 2, 3], 2)
     back = ("devnet", "up", "--protocol", 1, "--dir", devnet, "--detach")
     user.fail("cannot return to 1", *back)
     assert answer(user, "devnet", "down", "--dir", devnet)["stopped"]
     user.fail("cannot return to 1", *back)
     assert not answer(user, "devnet", "down", "--dir", devnet)["stopped"]
+
+
+def test_the_preview_is_proposed_only_on_purpose_and_a_devnet_gets_it_by_the_advice(
+    user: User, start_devnet: Callable[..., Path]
+):
+    access = ("--devnet", start_devnet(1))
+    allowance = ("consortium", "propose", "allowance", "1GB", *access)
+    refused = user.fail("PROTOCOL_TOO_OLD", *allowance)
+    user.fail("add --preview", "consortium", "propose", "protocol", 3, *access)
+    assert "It is a preview" in user.follow(Step.PROPOSE_PREVIEW, refused)
+    user.follow(Step.PREVIEW_ON_DEVNET, refused)
+    user.type(*allowance)

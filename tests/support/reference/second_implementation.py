@@ -1358,13 +1358,14 @@ class Ledger:
             full |= all_work > limits["max_block_work"]
             outcome: list[Any] = [b"", "NOT_CONSUMED", []]
             if signed and not full and self._counts(signed, body, limits):
-                transaction = self.begin(limits, signed.body, body, index)
+                before, transaction = self.state, self.begin(limits, signed.body, body, index)
                 self.used |= {transaction.id}
                 try:
                     outcome = [transaction.id, "COMMITTED", transaction.execute()]
                     self.state, new_set = transaction.state, new_set or transaction.new_set
                 except (RefusedError, RejectedError, struct.error):
                     outcome = [transaction.id, "REJECTED", []]
+                self.consumed(before, raw, body, outcome)
                 all_work += transaction.rule_work
                 self.consumed_work += work + transaction.rule_work
             receipts.append(encode([1, *outcome]))
@@ -1373,6 +1374,9 @@ class Ledger:
             consortium = load_consortium(self.state)
             store_consortium(self.state, consortium | {"set_number": consortium["set_number"] + 1})
         return receipts
+
+    def consumed(self, before: State, raw: bytes, body: Any, outcome: list[Any]) -> None:
+        """What later versions do after a transaction that has used up its id."""
 
     def read(self, raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
         return read_transaction(raw, limits)

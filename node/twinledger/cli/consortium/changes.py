@@ -17,18 +17,25 @@ from twinledger.cli.consortium.rendering import (
     way_back_lines,
 )
 from twinledger.cli.consortium.reviewing import print_review, review_json
-from twinledger.cli.consortium.upgrading import force_option, readiness_text
+from twinledger.cli.consortium.upgrading import (
+    force_option,
+    is_preview,
+    preview_option,
+    readiness_text,
+)
 from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.sizes import read_size
 from twinledger.client import ConsortiumState, Ledger, TransactionReceipt
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import Review, check_removal, review, suggest_height
 from twinledger.client.internal.writing import request
 from twinledger.client.operations import propose as propose_operation
+from twinledger.consortium.governance.allowances import setting_of
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -49,6 +56,10 @@ from twinledger.v1 import governance_pb2
 
 _NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")
 _REASON = click.option("--reason", metavar="TEXT", help="Why, for the voters. Needs protocol 2.")
+_PREVIEW = (
+    "this protocol is a preview. It cannot be taken back, and a later release may be unable to open"
+    " a ledger that has it. If this ledger may be thrown away, add --preview"
+)
 _SUGGESTED = 0
 """The height of an upgrade until one is chosen."""
 
@@ -72,12 +83,18 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
     def register(build: Callable[..., Change]) -> None:
         @functools.wraps(build)
         def run(
-            connection: Connection, reason: str | None, force: bool = False, **arguments: Any
+            connection: Connection,
+            reason: str | None,
+            force: bool = False,
+            preview: bool = False,
+            **arguments: Any,
         ) -> None:
             group = click.get_current_context().parent
             change = build(**arguments)
             reason = read_reason(reason or "", is_required=False)
             if group and group.command is propose:
+                if is_preview(change) and not preview:
+                    raise click.UsageError(_PREVIEW)
                 _propose(change, reason, connection, force=force)
             else:
                 _show_plan(change, reason, connection)
@@ -86,7 +103,7 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
             # Decorators append to this list, so each command needs a copy.
             vars(run)["__click_params__"] = list(vars(build)["__click_params__"])
             if group is propose and build.__name__ == "protocol":
-                force_option(run)
+                force_option(preview_option(run))
             group.command(words.partition(" ")[0], example=example)(options(_REASON(run)))
 
     return register
@@ -115,6 +132,18 @@ def rules(texts: tuple[str, ...]) -> Change:
         tuple(each for each in numbers if each[0] in RULE_RANGES),
         tuple(each for each in numbers if each[0] not in RULE_RANGES),
     )
+
+
+@_change("allowance 500MiB")
+@click.argument("size")
+@click.option("--member", help="Set this member's own allowance, which replaces the general one.")
+def allowance(size: str, member: str | None) -> Change:
+    """Limits the bytes that each member may add to the ledger in a day.
+
+    SIZE is such as 500MiB or 2GB, or `off`, which ends the allowance. It needs protocol 3.
+    """
+    setting = setting_of("" if member is None else names.member(member))
+    return ChangeRules((), ((setting, 0 if size == "off" else read_size(size)),))
 
 
 @_change("protocol 2")

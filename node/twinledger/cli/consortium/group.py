@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.consortium import changes, evidence, upgrading, voting
+from twinledger.cli.consortium import allowances, changes, evidence, upgrading, voting
 from twinledger.cli.consortium.recover import recover
 from twinledger.cli.consortium.rendering import basis_json, print_basis
 from twinledger.cli.shell.connection import Connection, connection_options
@@ -47,6 +47,7 @@ for command in (
     voting.vote,
     voting.withdraw,
     upgrading.activate,
+    allowances.allowances,
     voting.update_node,
     voting.replace_node,
     voting.bring_node,

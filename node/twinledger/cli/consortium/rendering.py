@@ -21,6 +21,7 @@ from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import namespace_holders, plan_warnings
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance import allowances
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -79,6 +80,8 @@ def print_before_vote(lines: Iterable[str], warnings: Iterable[Finding]) -> None
 def way_back_lines(planned: Plan) -> list[str]:
     """Returns how a change can be taken back once it has passed, or that it cannot."""
     match planned.change:
+        case ChangeRules() if allowances.settings_in(planned.change):
+            return ["Another vote can change the allowance, or end it."]
         case ChangeRules(rules, limits):
             old = asdict(planned.before.rules) | asdict(planned.before.limits)
             settings = [f"{name}={old[name]}" for name, _ in (*rules, *limits)]

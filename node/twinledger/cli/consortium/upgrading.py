@@ -15,13 +15,16 @@ from twinledger.client.internal.governing import (
     ask_readiness,
     fill_blocks,
 )
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import STABLE_VERSION, Protocol
+from twinledger.consortium.governance.changes import Change, ChangeProtocol
+from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION, Protocol
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
 force_option: Final = click.option(
     "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."
+)
+preview_option: Final = click.option(
+    "--preview", is_flag=True, help="Go on although the version is a preview, as 3 is."
 )
 
 
@@ -57,6 +60,11 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
         protocol, height = connection.run_up_to_date(work)
     text = protocol_text(protocol, height)
     print_answer({"height": height, **protocol_json(protocol, height)}, text)
+
+
+def is_preview(change: Change) -> bool:
+    """Returns whether a change brings a protocol version that is not frozen yet."""
+    return isinstance(change, ChangeProtocol) and STABLE_VERSION < change.version <= NEWEST_VERSION
 
 
 def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from twinledger.cli.consortium.rendering import (
     way_back_lines,
 )
 from twinledger.cli.consortium.reviewing import print_review, review_json
-from twinledger.cli.consortium.upgrading import force_option, readiness_text
+from twinledger.cli.consortium.upgrading import force_option, is_preview, readiness_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.options import submit
@@ -170,7 +170,8 @@ async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumStat
     click.echo("\n".join(meaning_of(proposal, now, now_us)))
     click.echo("\nNo vote was cast, and none can be any more.")
     if status == HEIGHT_PASSED:
-        click.echo(f"To propose it with a later height: {next_command(Step.PROPOSE_PROTOCOL)}")
+        step = Step.PROPOSE_PREVIEW if is_preview(proposal.change) else Step.PROPOSE_PROTOCOL
+        click.echo(f"To propose it with a later height: {next_command(step)}")
 
 
 @exampled_command(example="twinledger consortium withdraw 1 --devnet D")

@@ -1,7 +1,10 @@
 """Sizes and their growth as text."""
 
+import re
 from collections.abc import Iterator
 from typing import Final
+
+import click
 
 from twinledger.client import Growth
 from twinledger.proofs.wording.phrases import plural
@@ -16,6 +19,15 @@ def size_text(size: int) -> str:
         if size >> power:
             return f"{size / 2**power:.1f} {unit}"
     return plural(size, "byte")
+
+
+def read_size(text: str) -> int:
+    """Returns the bytes of a typed size, which has a unit and is not 0."""
+    if match := re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]{1,3})?) ?([kmgt])(i?)b", text.lower()):
+        base = 1024 if match[3] else 1000
+        if size := round(float(match[1]) * base ** ("kmgt".index(match[2]) + 1)):
+            return int(size)
+    raise click.UsageError(f"{text!r} is not a size such as 500MiB or 2GB")
 
 
 def growth_fields(growth: Growth | None, *, sees_disk: bool = True) -> Iterator[tuple[str, str]]:

@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 _Result = TypeVar("_Result")
 
 _POLL_SECONDS: Final = 0.2
+_PASSING: Final = RETRYABLE - {Code.OUTCOME_UNKNOWN} | {Code.ALLOWANCE_USED}
 
 
 async def settle(
@@ -43,7 +44,7 @@ async def settle(
         return await submission
     except LedgerError as error:
         # After a restart a refusal proves nothing, and one of a revoked key would last for ever.
-        if isinstance(error, NoEffect) or error.code in RETRYABLE - {Code.OUTCOME_UNKNOWN}:
+        if isinstance(error, NoEffect) or error.code in _PASSING:
             raise
         if (result := await look_up()) is None and has_aged():
             # On an idle ledger, block time stands still. Request 0 never exists: nothing changes.

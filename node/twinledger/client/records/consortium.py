@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.client.records.twins import origin_from_message
+from twinledger.consortium.governance import allowances
 from twinledger.consortium.governance.changes import Change, ChangeProtocol
 from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
@@ -88,6 +89,8 @@ class ConsortiumState:
         """
         if self.protocol is None:
             raise LedgerError(Code.ACCESS_DENIED, "planning is for admins and auditors")
+        if allowances.settings_in(change):
+            self.protocol.require(allowances.PROTOCOL, self.height + 1)
         return plan_module.plan(self.consortium, self.protocol, change, self.height + 1)
 
     def plan_of(self, proposal: Proposal) -> "plan_module.Plan":

@@ -12,6 +12,7 @@ from dataclasses import asdict, replace
 from twinledger.consensus import NodeId
 from twinledger.consensus.quorum import majority
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance import allowances
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -148,6 +149,9 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
     """
     if isinstance(change, ChangeProtocol):
         protocol.changed(change, height)
+        after = before
+    elif protocol.at(height) >= allowances.PROTOCOL and allowances.settings_in(change):
+        allowances.check_settings(allowances.settings_in(change), before)
         after = before
     else:
         after = _after(before, change)

@@ -13,6 +13,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from twinledger.consortium.configuration import check_settled, leave
+from twinledger.consortium.governance import allowances
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -233,6 +234,8 @@ def _take_effect(state: StateDraft, planned: Plan, context: Context) -> None:
     if isinstance(planned.change, ChangeProtocol):
         changed = load_protocol(state).changed(planned.change, context.height)
         state.put(PROTOCOL_KEY, changed.encode())
+    if settings := allowances.settings_in(planned.change):
+        allowances.store_settings(state, settings, before)
     if after != before:
         store(state, before, after)
 

@@ -11,6 +11,13 @@ ADMISSION: dict[Code, Entry] = {
         FULL,
         waiting_helps=True,
     ),
+    Code.ALLOWANCE_USED: Entry(
+        "This member has used its daily allowance of bytes on the ledger",
+        f"Send it again at that time, or ask the members for more: {Step.PROPOSE_ALLOWANCE}."
+        " Voting, revoking, unsharing and erasing still work.",
+        FULL,
+        waiting_helps=True,
+    ),
     Code.DISK_LOW: Entry(
         "This node is nearly out of disk space and only answers reads",
         "Send it to another node; the operator should make room on the disk.",

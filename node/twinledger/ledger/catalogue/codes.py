@@ -33,6 +33,7 @@ class Code(StrEnum):
 
     # Admission: the node that was asked.
     POOL_FULL = "POOL_FULL"
+    ALLOWANCE_USED = "ALLOWANCE_USED"
     DISK_LOW = "DISK_LOW"
     NO_LEADER = "NO_LEADER"
     STOPPING = "STOPPING"

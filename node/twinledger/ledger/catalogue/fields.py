@@ -42,6 +42,7 @@ FIELDS: Final = {
     "time": (r"[0-9T:.-]+Z", "the time of the rejected sample, in RFC 3339"),
     "twin": (r"\w[\w.:-]*", "the twin's id"),
     "unreadable": (r"\w[\w./-]*", "a path that the rule may not read; the values may be valid"),
+    "until": (r"[0-9T:.-]+Z", "when the refusal ends, in RFC 3339"),
     "version": (r"\d{1,20}", "the twin's version"),
 }
 """The form and the meaning of each field. Advice puts some into commands, so theirs is narrow."""
@@ -57,6 +58,7 @@ SENTENCES: Final[Mapping[Code, tuple[str, ...]]] = {
         ),
         "(?P<_others_must_sign>)only an admin or a delegate of (?:the owner of {twin}|{signer})",
     ),
+    Code.ALLOWANCE_USED: (".* can write again at {until}",),
     Code.BAD_SAMPLE_TIME: (r"(?:a sample of|-?\d+ in) {series} is ",),
     Code.MODEL_INVALID: ("in {model}, {part}: {problem}",),
     Code.MODEL_VIOLATION: _MISFITS,
@@ -99,8 +101,7 @@ def derived_fields(code: str, detail: str) -> dict[str, str]:
                 fields["case"] = name[1:]
             elif value:
                 fields[name] = value
-    special = CATALOGUE[Code(code)].special_case
-    if special and special.words in detail:
+    if special := next((it for it in CATALOGUE[Code(code)].cases if it.words in detail), None):
         fields["case"] = special.name
     return fields
 

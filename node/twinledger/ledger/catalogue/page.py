@@ -51,8 +51,8 @@ def _render_section(title: str, entries: dict[Code, Entry]) -> str:
 
 def _render_entry(code: Code, entry: Entry) -> str:
     advice = re.sub(r"docs/([\w/-]+\.md)", r"[\1](\1)", entry.next_step)
-    if entry.special_case:
-        advice += ' If `case` is `{}` (the message says "{}"): {}'.format(*entry.special_case)
+    for case in entry.cases:
+        advice += ' If `case` is `{}` (the message says "{}"): {}'.format(*case)
     if names := dict.fromkeys(re.findall(r"{(\w+)}", "".join(SENTENCES.get(code, ())))):
         advice += f" [Fields](#fields): `{'`, `'.join(names)}`."
     retry = " The same request may succeed later." if entry.waiting_helps else ""

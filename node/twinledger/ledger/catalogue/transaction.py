@@ -109,6 +109,12 @@ TRANSACTION: dict[Code, Entry] = {
             "which is agreed",
             f"Wait for that block, or make the blocks up to it with {Step.ACTIVATE_PROTOCOL}.",
         ),
+        second_case=SpecialCase(
+            "preview",
+            "protocol 3",
+            f"Protocol 3 is a preview. A devnet gets it with {Step.PREVIEW_ON_DEVNET}. Any other"
+            f" ledger that may be thrown away can vote for it: {Step.PROPOSE_PREVIEW}.",
+        ),
     ),
     Code.BAD_REASON: Entry(
         "The reason is missing or too long",

@@ -1,7 +1,8 @@
 """Admission of transactions: the checks that a submission passes before it enters the pool.
 
 These checks keep useless transactions out of blocks, and those that would publish a private value
-(`screening`). Execution repeats each one that matters for the state.
+(`screening`) or whose member has used its allowance. Execution repeats each one that matters for
+the state.
 Submitting again is always safe: a transaction that is already on the ledger is answered with its
 receipt, and for a pending one the caller joins those who wait for it.
 """
@@ -18,6 +19,7 @@ from typing import Final, cast
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.execution.checks import check_protocol, check_signers, check_time
+from twinledger.execution.metering import Meter
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
 from twinledger.execution.transaction import Transaction
@@ -150,6 +152,7 @@ class _NextBlock:
         state: The newest state.
         exposing: The refusals of the screening.
         follower: The node that forwarded the transactions, if any.
+        meter: The allowances, if there are any.
     """
 
     height: int
@@ -158,6 +161,7 @@ class _NextBlock:
     state: StateView
     exposing: Refusals
     follower: NodeId | None
+    meter: Meter | None
     _records: dict[IdentityName, IdentityRecord] = field(default_factory=dict)
     _accounts: dict[IdentityName, Account] = field(default_factory=dict)
 
@@ -172,6 +176,8 @@ class _NextBlock:
         author = check_signers(transaction, self.state, self.time_us, self._records)[0]
         if transaction.id in self.exposing:
             raise self.exposing[transaction.id]
+        if self.meter is not None:
+            self.meter.check(self.state, transaction, author)
         if author.identity not in self._accounts:
             self._accounts[author.identity] = _account(author, self.follower)
         return self._accounts[author.identity]
@@ -449,7 +455,9 @@ class Submission:
         next_us = replica.block_time_us() if replica.leads else None
         time_us = max(next_us or replica.clock.now_us(), self.block_time_us)
         height = (self.chain.applied_height or 0) + 1
-        return _NextBlock(height, time_us, self.limits(), self.chain.newest, exposing, follower)
+        state = self.chain.newest
+        meter = Meter.of(state, height, time_us)
+        return _NextBlock(height, time_us, self.limits(), state, exposing, follower, meter)
 
     def _give_up(self, pending: Pending, why: str) -> None:
         """Drops a pending transaction with an unknown outcome: other nodes may still order it."""

@@ -65,7 +65,7 @@ class LedgerService:
             await outcomes.admit()
             _, transaction_id, outcome = await outcomes.next()
         if isinstance(outcome, LedgerError):
-            raise outcome
+            raise older_clients.known_error(outcome, caller.protocol)
         return pb.SubmitResponse(status=self._status(caller, transaction_id, outcome))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
@@ -257,7 +257,8 @@ class LedgerService:
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
                 if outcome not in errors:
-                    errors[outcome] = error_message(outcome)
+                    known = older_clients.known_error(outcome, caller.protocol)
+                    errors[outcome] = error_message(known)
                 add(sequence=sequence, error=errors[outcome])
             else:
                 result = add()

@@ -7,6 +7,7 @@ from dataclasses import asdict, replace
 from typing import Final
 
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance import allowances
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -31,7 +32,10 @@ _TIME_UNITS: Final = {
 }
 _NEWS: Final = {
     2: "It adds corrections of samples, approvals, access rules for fleets, updates that refuse"
-    " late values, properties of relationships, reasons for proposals and the role delegate."
+    " late values, properties of relationships, reasons for proposals and the role delegate.",
+    3: "It adds private series and daily allowances. It is a preview: a later release may execute"
+    " it differently, and then cannot open this ledger. A mirror of release 1.1.0 stops once either"
+    " is used.",
 }
 
 
@@ -101,7 +105,17 @@ def _grant(namespace: str, member: str, before: Consortium | None) -> str:
     return f"The company {name(member)} gets the {right}{instead}."
 
 
+def _allowance(member: str, size: int) -> str:
+    if not size:
+        whose = f"own daily allowance of {name(member)}" if member else "general daily allowance"
+        return f"The {whose} ends."
+    who = f"The company {name(member)}" if member else "Each member without an allowance of its own"
+    return f"{who} may add {_size(size)} a day to the ledger."
+
+
 def _setting(setting: str, new: int, before: Consortium | None) -> str:
+    if allowances.is_setting(setting):
+        return _allowance(setting.partition("/")[2], new)
     if setting not in _SETTINGS:
         return f"The setting {name(setting)} becomes {new:,}."
     subject, amount = _SETTINGS[setting]

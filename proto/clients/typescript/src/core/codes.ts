@@ -24,6 +24,7 @@ export type Code =
   | "EXECUTION_FAULT"
   | "BLOCK_FULL"
   | "POOL_FULL"
+  | "ALLOWANCE_USED"
   | "DISK_LOW"
   | "NO_LEADER"
   | "STOPPING"
@@ -404,6 +405,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   EXECUTION_FAULT: {"sentence": "The transaction ran into an unexpected error and changed nothing", "nextStep": "Please report it with the transaction's id: every node's log says what went wrong, and where."},
   BLOCK_FULL: {"sentence": "The block had no room left for the transaction, so it has had no effect yet", "nextStep": "Just wait: the nodes try again by themselves until it expires.", "waitingHelps": true},
   POOL_FULL: {"sentence": "This node has too many transactions waiting to take another", "nextStep": "Wait a moment and send the same signed transaction again; it never takes effect twice.", "waitingHelps": true},
+  ALLOWANCE_USED: {"sentence": "This member has used its daily allowance of bytes on the ledger", "nextStep": "Send it again at that time, or ask the members for more: `twinledger consortium propose allowance SIZE --profile PROFILE`. Voting, revoking, unsharing and erasing still work.", "waitingHelps": true},
   DISK_LOW: {"sentence": "This node is nearly out of disk space and only answers reads", "nextStep": "Send it to another node; the operator should make room on the disk.", "waitingHelps": true},
   NO_LEADER: {"sentence": "No node is leading at the moment, and one must lead to put changes in order", "nextStep": "Try again in a moment. The nodes elect a leader when more than half of them are up; if this lasts, ask their operators.", "waitingHelps": true},
   STOPPING: {"sentence": "This node is stopping", "nextStep": "Send it to another node.", "waitingHelps": true},

@@ -36,6 +36,7 @@ export const LEAF_KINDS = new Map<string, Leaf["kind"]>([
 
 /** The first segments of the keys that are leaves of the state tree itself. */
 export const STATE_PREFIXES: readonly string[] = `
+  allowances allowance-used/
   consortium configuration protocol proposals proposal/ identity/ recovery/ evidence/ endorsement/ own-changes/
   dead-node/ dead-key/ dead-member/ model/ compiled/ twin/ policy/ command-list/ totals/ content-version/ rule/
   rule-version/ acceptance/ accepted/ fired/ correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/
