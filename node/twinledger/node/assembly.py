@@ -55,6 +55,7 @@ from twinledger.node.peers.transport import PeerCallbacks, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.rounds import Rounds
+from twinledger.node.segments.keeping import Segments
 from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.fetching import SnapshotFetcher
@@ -141,6 +142,7 @@ class Components:
         self.holdings = self._build_holdings()
         self.transfers = Transfers(self.holdings, resources)
         self.transfers.follow(diallings(resources))
+        self.segments = Segments(self.holdings)
 
     # Events.
 

@@ -31,6 +31,7 @@ from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_proofs import PeerProofs
 from twinledger.node.services.peer_service import ENTRIES, PeerService
 from twinledger.node.services.proving import Proving
+from twinledger.node.services.segment_service import SegmentService
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates
 from twinledger.node.setup_faults import setup_warnings
@@ -271,6 +272,7 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
             chain, Updates(chain), components.notifier, components.watchers, components.readers
         ),
         ContentService(components.holdings, components.transfers),
+        SegmentService(components.holdings, components.segments),
         ConsortiumService(chain, chain_id),
         MirrorService(
             member=resources.member,

@@ -9,11 +9,12 @@ from twinledger.node.services.ledger_service import LedgerService
 from twinledger.node.services.mirror_service import MirrorService
 from twinledger.node.services.operator_service import OperatorService
 from twinledger.node.services.peer_service import PeerService
+from twinledger.node.services.segment_service import SegmentService
 from twinledger.node.services.twin_service import TwinService
 
 SERVICES: tuple[type[Service], ...] = (
     *(LedgerService, TwinService, ConsortiumService, MirrorService, OperatorService),
-    *(ContentService, PeerService, HolderService, HealthService, ReflectionService),
+    *(ContentService, SegmentService, PeerService, HolderService, HealthService, ReflectionService),
 )
 DECLARED = {
     f"{service.DESCRIPTOR.name}.{name}": method

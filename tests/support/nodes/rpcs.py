@@ -11,6 +11,7 @@ from twinledger.v1 import (
     ledger_service_pb2,
     mirror_service_pb2,
     operator_service_pb2,
+    segment_service_pb2,
     twin_service_pb2,
 )
 
@@ -18,6 +19,7 @@ CLIENT_FILES: list[FileDescriptor] = [
     ledger_service_pb2.DESCRIPTOR,
     twin_service_pb2.DESCRIPTOR,
     content_service_pb2.DESCRIPTOR,
+    segment_service_pb2.DESCRIPTOR,
     consortium_service_pb2.DESCRIPTOR,
     mirror_service_pb2.DESCRIPTOR,
     operator_service_pb2.DESCRIPTOR,

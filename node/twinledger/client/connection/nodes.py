@@ -3,7 +3,8 @@
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, cast
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc.aio
 
@@ -28,8 +29,10 @@ from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 if TYPE_CHECKING:
     from twinledger.credentials import diagnosis
+    from twinledger.v1 import segment_service_pb2_grpc as segment_stubs
 else:
     diagnosis = deferred("twinledger.credentials.diagnosis")
+    segment_stubs = deferred("twinledger.v1.segment_service_pb2_grpc")
 
 if TYPE_CHECKING:
     from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceAsyncStub
@@ -118,6 +121,12 @@ class RemoteNode:
     proven_twins: SharedReads[TwinClaim, bytes]
     twin_stream: ReadStream[GetTwinRequest, GetTwinResponse]
     proof_stream: ReadStream[ProveRequest, ProveResponse]
+    _segments: "Callable[[], segment_stubs.SegmentServiceAsyncStub]"
+
+    @property
+    def segments(self) -> "segment_stubs.SegmentServiceAsyncStub":
+        """The stub for private series. It is loaded on first use, since few commands need it."""
+        return self._segments()
 
     @property
     def address(self) -> str:
@@ -148,6 +157,7 @@ class RemoteNode:
             SharedReads(endpoint.address),
             ReadStream(endpoint.address),
             ReadStream(endpoint.address),
+            cache(lambda: cast("Any", segment_stubs.SegmentServiceStub(stamped))),
         )
 
     async def close(self) -> None:

@@ -1,0 +1,58 @@
+"""SegmentService: staging and reading the samples of private series."""
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from typing import ClassVar
+
+from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.methods import FIELDS, Audience, rpc
+from twinledger.node.content.holdings import Holdings
+from twinledger.node.segments.keeping import Segments
+from twinledger.v1 import segment_service_pb2 as pb
+
+
+@dataclass(slots=True)
+class SegmentService:
+    """The handlers of SegmentService."""
+
+    DESCRIPTOR: ClassVar = pb.DESCRIPTOR.services_by_name["SegmentService"]
+
+    holdings: Holdings
+    segments: Segments
+
+    @rpc(Audience.PER_CALLER, CHUNK_BYTES + FIELDS)
+    def stage_segment(
+        self, requests: AsyncIterator[pb.StageSegmentRequest], caller: Caller
+    ) -> AsyncIterator[pb.StageSegmentResponse]:
+        """Stores a segment or a seal here and at another holder."""
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, "stage")
+
+    @rpc(Audience.LEDGER_READERS, FIELDS)
+    async def list_segments(
+        self, request: pb.ListSegmentsRequest, caller: Caller
+    ) -> pb.ListSegmentsResponse:
+        """Returns a page of a day's entries."""
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, "list_segments")
+
+    @rpc(Audience.LEDGER_READERS, FIELDS)
+    def read_segment(
+        self, request: pb.ReadSegmentRequest, caller: Caller
+    ) -> AsyncIterator[pb.ReadSegmentResponse]:
+        """Yields a whole file."""
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, "read_segment")
+
+    @rpc(Audience.LEDGER_READERS, FIELDS)
+    async def confirm_erasures(
+        self, request: pb.ConfirmErasuresRequest, caller: Caller
+    ) -> pb.ConfirmErasuresResponse:
+        """Notes how far a mirror has erased."""
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, "confirm_erasures")
+
+    @rpc(Audience.PER_CALLER, FIELDS)
+    async def get_collection_status(
+        self, request: pb.GetCollectionStatusRequest, caller: Caller
+    ) -> pb.GetCollectionStatusResponse:
+        """Returns the statement of each holder."""
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, "get_collection_status")
