@@ -23,6 +23,7 @@ from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.link import Link, Source
 from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.following.storing import Store
+from twinledger.mirror.lake.snapshot import Lake
 
 _STATUS_SECONDS: Final = 2.0
 _PAUSE_SECONDS_MIN: Final = 0.1
@@ -41,6 +42,7 @@ class Follower:
         chain_id: The chain, 32 bytes.
         identity: The name of the mirror's own identity.
         store: The database's one writer, which also takes replayed blocks.
+        lake: The private samples that its member holds.
         tracker: Keeps its progress, to which the replay adds its own.
     """
 
@@ -58,6 +60,7 @@ class Follower:
         self._folder = folder
         self.tracker: Tracker = Tracker()
         self.store: Store = Store(database, self.chain_id, self.tracker.note_position)
+        self.lake: Lake = Lake(database, folder)
         self._ledger: Ledger | None = None
         self._has_tried = asyncio.Event()
         self._is_stopping = False
@@ -126,6 +129,7 @@ class Follower:
         if self._catch_up is not None:
             await self._catch_up.stop()
         await self.store.close()
+        self.lake.close()
 
     async def run(self) -> NoReturn:
         """Follows until it is cancelled.

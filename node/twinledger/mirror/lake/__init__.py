@@ -1,0 +1,8 @@
+"""The private samples that a mirror's member may hold, as Parquet files beside its database.
+
+The format is ``docs/formats/lake.md``. The mirror reads them with DuckDB, and one child process
+writes them. Neither library is loaded until the member holds a collection.
+
+Reading, in this order: `manifest` (which files count), `statements` (their columns, as SQL),
+`engine` (DuckDB), `holding` (what the member must not have) and `snapshot` (what queries use).
+"""

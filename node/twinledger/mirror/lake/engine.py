@@ -1,0 +1,66 @@
+"""DuckDB inside this process. It reads only the lake, downloads nothing and writes no file."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+from twinledger.files.extras import needing_extra
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.lake.manifest import damaged
+from twinledger.mirror.lake.statements import quoted
+
+_SETTINGS: Final[dict[str, Any]] = {
+    "autoinstall_known_extensions": False,
+    "autoload_known_extensions": False,
+    "memory_limit": "400MB",
+    # A spilled or cached value would outlast its erasure.
+    "temp_directory": "",
+    "enable_external_file_cache": False,
+}
+
+
+class Engine:
+    """Starts DuckDB when it is first used. Any thread may use it."""
+
+    def __init__(self, folder: Path, threads: int) -> None:
+        self._folder, self._threads = folder, threads
+        self._lock = threading.Lock()
+        self._database: Any = None
+
+    @contextmanager
+    def cursor(self) -> Iterator[Any]:
+        """Yields a connection. Its errors lose their text, which can quote a value.
+
+        Raises:
+            LedgerError: QUESTION_TOO_SLOW, DATABASE_DAMAGED, or that an extra is missing.
+        """
+        with needing_extra("mirror"):
+            import duckdb  # noqa: PLC0415 - only a holder needs it
+
+        with self._lock:
+            if self._database is None:
+                database = duckdb.connect(config=_SETTINGS | {"threads": self._threads})
+                database.execute(f"SET allowed_directories = [{quoted(self._folder)}]")
+                database.execute("SET enable_external_access = false")
+                self._database = database
+            cursor = self._database.cursor()
+        try:
+            with closing(cursor):
+                yield cursor
+        except (duckdb.InterruptException, duckdb.OutOfMemoryException):
+            raise LedgerError(Code.QUESTION_TOO_SLOW) from None
+        except (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException):
+            raise
+        except duckdb.DataError as error:
+            raise LedgerError(Code.INTERNAL, f"DuckDB's {type(error).__name__}") from None
+        except duckdb.Error as error:
+            raise damaged(self._folder, f"a file cannot be read ({type(error).__name__})") from None
+
+    def close(self) -> None:
+        """Frees its memory and threads."""
+        with self._lock:
+            if self._database is not None:
+                self._database.close()
+            self._database = None

@@ -1,0 +1,28 @@
+"""What the mirror's database says of a lake: what it must lose, and whether its chain stands."""
+
+from collections.abc import Iterator
+
+from sqlalchemy import Connection, select
+
+from twinledger.ledger.state import StateView
+from twinledger.mirror.database import schema
+from twinledger.mirror.lake.manifest import Head
+from twinledger.twins.private.bindings import find_numbered_twin, private_series_of
+from twinledger.twins.private.collections import Collection, changes
+
+
+def lost_slots(state: StateView, record: Collection, member: str, revision: int) -> Iterator[int]:
+    """Yields the slots that a member must not hold, of the twins changed after a revision."""
+    collection, revisions = record.id, range(revision + 1, record.revision + 1)
+    for number in {each.twin for each in changes(state, collection, revisions) if each.erases}:
+        for series in private_series_of(state, find_numbered_twin(state, number) or ""):
+            for slot, binding in series.slots(number).items():
+                if not binding.is_held_by(member) and binding.collection == collection:
+                    yield slot
+
+
+def is_on_chain(connection: Connection, head: Head) -> bool:
+    """Returns whether the database has the block on which a lake rests. A recovery can lose it."""
+    blocks = schema.blocks.c
+    query = select(blocks.hash).where(blocks.height == head.block_height)
+    return not head.block_hash or connection.scalar(query) == head.block_hash

@@ -1,0 +1,331 @@
+"""The lake as queries use it.
+
+    with lake.snapshot(connection, now_us) as snapshot:
+        snapshot.rows(f"SELECT slot, avg(number) FROM {snapshot.samples(slots)} GROUP BY slot")
+
+A slot stands for one binding of a series. A snapshot hides what the mirror's member has lost and
+what has expired, even while the files still have it. The rights of an identity are the caller's.
+"""
+
+import asyncio
+import threading
+import time
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from functools import cache, cached_property, partial
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.database.connecting import Database, refuse_when_late
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.lake import statements
+from twinledger.mirror.lake.engine import Engine
+from twinledger.mirror.lake.holding import is_on_chain, lost_slots
+from twinledger.mirror.lake.manifest import (
+    FOLDER_NAME,
+    OF_DAY,
+    DayId,
+    File,
+    Head,
+    Kind,
+    Manifest,
+    lake_errors,
+)
+from twinledger.mirror.lake.statements import among
+from twinledger.segments.leaves import Omission
+from twinledger.twins.private.bindings import find_binding
+from twinledger.twins.private.collections import find_collection, first_kept_day
+from twinledger.twins.private.days import SegmentEntry, find_day
+from twinledger.twins.private.keys import HOURS, PART_MASK, SERIES_SHIFT
+from twinledger.twins.records import Origin
+
+Slots = Iterable[int] | None
+"""Some slots, or None for all."""
+
+_THREADS: Final = 2
+_LISTED_MAX: Final = 1_000
+
+
+class Arrival(NamedTuple):
+    """A segment, and the lake's version that took it in or noted it as missing."""
+
+    version: int
+    collection: str
+    day: int
+    entry: SegmentEntry
+
+
+class Snapshot:
+    """The lake at one moment. It can be behind the database's snapshot, or a little ahead.
+
+    Periods are without their end. `samples`, `corrections` and `totals` return DuckDB's SQL for
+    a table without an order, to be used in `rows`.
+
+    Attributes:
+        version: It rises whenever an answer may have changed.
+        height: Each segment up to this block is taken in, or is among the `omissions`.
+    """
+
+    def __init__(
+        self, manifest: Manifest, engine: Engine, connection: Connection, now_us: int
+    ) -> None:
+        self._manifest, self._engine, self._connection = manifest, engine, connection
+        self._state, self._now_us = StoredState(connection), now_us
+        self.version, self.height, _, _, self._member = manifest.head
+        self._collection = cache(partial(find_collection, self._state))
+        self._binding = cache(partial(find_binding, self._state))
+        self._entry = cache(manifest.entry)
+        self._hidden: dict[str, list[int]] = {}
+
+    def rows(self, query: str, parameters: Sequence[object] = ()) -> list[Any]:
+        """Returns the rows of a DuckDB query, within the time limit of the database's snapshot."""
+        refuse_when_late(self._connection)
+        deadline = self._connection.get_execution_options().get("deadline")
+        with self._engine.cursor() as cursor, ExitStack() as stack:
+            if deadline is not None:
+                timer = threading.Timer(deadline - time.monotonic(), cursor.interrupt)
+                timer.start()
+                stack.callback(timer.join)
+                stack.callback(timer.cancel)
+            return list(cursor.execute(query, parameters).fetchall())
+
+    def samples(
+        self,
+        slots: Slots,
+        from_us: int = 0,
+        to_us: int = INT_MAX,
+        *,
+        after_height: int = 0,
+        height: int = INT_MAX,
+        as_recorded: bool = False,
+    ) -> str:
+        """Returns the samples recorded after one height, as they were at another.
+
+        The columns are slot, time_us, segment, position, height, type, number, text, json and
+        corrected_height. The first four identify a sample, and order those of equal times. The
+        value is as in `sample_rows`, so `values.sample_of(number, json)` is exact.
+        """
+        wanted = _ascending(slots)
+        files = self._files(Kind.SAMPLES, wanted, from_us, to_us, after_height)
+        period = _within(from_us, to_us, after_height, height)
+        recorded = self._scan(Kind.SAMPLES, files, wanted, period)
+        if as_recorded or not self._files(Kind.CORRECTIONS, wanted, from_us, to_us, after_height):
+            return statements.corrected(recorded, None)
+        changes = self.corrections(wanted, from_us, to_us, after_height=after_height, height=height)
+        return statements.corrected(recorded, changes)
+
+    def corrections(
+        self,
+        slots: Slots,
+        from_us: int = 0,
+        to_us: int = INT_MAX,
+        *,
+        after_height: int = 0,
+        height: int = INT_MAX,
+    ) -> str:
+        """Returns the corrections of the samples in some slots and a period.
+
+        The first nine columns are as in `samples`, for the correction and its new value. Then come
+        withdrawn, old_json, reason, and the sample's target_slot, target_segment, target_position
+        and target_height, which are NULL if it met none.
+        """
+        wanted = _ascending(slots)
+        files = self._files(Kind.CORRECTIONS, wanted, from_us, to_us, after_height)
+        condition = _within(from_us, to_us, after_height, height)
+        if wanted is not None:
+            condition += " AND " + among("coalesce(target_slot, slot)", wanted)
+        return self._scan(Kind.CORRECTIONS, files, None, condition)
+
+    def totals(self, slots: Slots, first_day: int = 0, last_day: int = INT_MAX) -> str:
+        """Returns a row for each slot with samples in some whole days, without reading those.
+
+        The first nine columns are its latest sample's. Then come first_us, samples, numbers, min,
+        max and sum. Corrections are applied.
+        """
+        wanted, days = _ascending(slots), (first_day, last_day, last_day)
+        within = "day BETWEEN ? AND ? AND last_day <= ?"
+        totals = self._select(Kind.TOTALS, wanted, within, *days)
+        fresh = self._select(Kind.SAMPLES, wanted, f"NOT is_summed AND {within}", *days)
+        return statements.summed(
+            self._scan(Kind.TOTALS, statements.widest(totals), wanted),
+            self._scan(Kind.SAMPLES, fresh, wanted),
+        )
+
+    def origin(self, slot: int, time_us: int, segment: int) -> Origin:
+        """Returns the authors and the transaction of a sample or a correction."""
+        if (named := self._binding(slot)) is None:
+            raise LedgerError(Code.MIRROR_NOT_READY, "a series has only just become private")
+        return self._entry(DayId(named[2].collection, time_us // DAY_US), segment).origin
+
+    def omissions(
+        self, collection: str, slots: Slots, from_us: int = 0, to_us: int = INT_MAX
+    ) -> list[tuple[int, Omission]]:
+        """Returns the first 1,000 refused or missing parts that could matter, with their days."""
+        wanted, result = _ascending(slots), list[tuple[int, Omission]]()
+        first, last = (wanted[0], wanted[-1] | PART_MASK) if wanted else (0, INT_MAX)
+        days = max(from_us // DAY_US, self._first_day(collection)), (to_us - 1) // DAY_US
+        for row in self._manifest.stream(
+            "SELECT * FROM omissions WHERE collection = ? AND day BETWEEN ? AND ? "
+            "AND last_key >= ? AND first_key <= ? ORDER BY day, segment",
+            *(collection, *days, first, last),
+        ):
+            refuse_when_late(self._connection)
+            day, it = row[1], Omission(*row[2:])
+            is_near = _meets(wanted, it.first_key & ~PART_MASK, it.last_key)
+            if is_near and it.hours & _hours(day, from_us, to_us):
+                result.append((day, it))
+                if len(result) == _LISTED_MAX:
+                    break
+        return result
+
+    def pending(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> dict[int, int]:
+        """Returns for each day how many committed segments the lake has yet to look at."""
+        record, result = self._collection(collection), {}
+        first = max(from_us // DAY_US, self._first_day(collection))
+        for day in record.days if record and self._is_behind else ():
+            if first <= day <= (to_us - 1) // DAY_US:
+                at, committed = DayId(collection, day), find_day(self._state, collection, day)
+                if committed and committed.height > self.height:
+                    query = f"SELECT count(version) FROM segments WHERE {OF_DAY} AND number <= ?"
+                    seen = self._manifest.value(query, *at, committed.segments)
+                    result[day] = committed.segments - seen
+        return {day: count for day, count in result.items() if count}
+
+    def arrivals(self, after_version: int) -> list[Arrival]:
+        """Returns the segments of the next versions, late ones too: about 1,000, or all."""
+        later = "FROM segments WHERE version > ?"
+        query = f"SELECT version {later} ORDER BY version LIMIT 1 OFFSET {_LISTED_MAX}"
+        last = self._manifest.value(query, after_version) or INT_MAX
+        query = f"SELECT version, collection, day, number, entry {later} AND version <= ?"
+        rows = sorted(self._manifest.run(query, after_version, last))
+        return [Arrival(it[0], it[1], it[2], SegmentEntry.decode(*it[3:])) for it in rows]
+
+    @cached_property
+    def _is_behind(self) -> bool:
+        height = self._connection.exec_driver_sql("SELECT height FROM mirror").scalar()
+        return height is None or self.height < height
+
+    def _first_day(self, collection: str) -> int:
+        record = self._collection(collection)
+        return INT_MAX if record is None else first_kept_day(record.keep_days, self._now_us)
+
+    def _files(
+        self, kind: Kind, slots: list[int] | None, from_us: int, to_us: int, after_height: int
+    ) -> list[File]:
+        day = "+day" if after_height else "day"  # the plus makes SQLite search by height
+        condition = f"{day} BETWEEN ? AND ? AND last_us >= ? AND first_us < ? AND last_height > ?"
+        days = from_us // DAY_US, (to_us - 1) // DAY_US
+        return self._select(kind, slots, condition, *days, from_us, to_us, after_height)
+
+    def _select(
+        self, kind: Kind, slots: list[int] | None, condition: str, *parameters: int
+    ) -> list[File]:
+        # A correction can be in a later binding of its sample's series.
+        mask = -1 << SERIES_SHIFT if kind is Kind.CORRECTIONS else -1
+        if slots:
+            condition += f" AND last_slot >= {slots[0]} AND first_slot & {mask} <= {slots[-1]}"
+        return [
+            each
+            for each in self._manifest.files(f"kind = ? AND {condition}", kind, *parameters)
+            if _meets(slots, each.first_slot & mask, each.last_slot)
+            and each.day >= self._first_day(each.collection)
+        ]
+
+    def _scan(
+        self, kind: Kind, files: list[File], slots: list[int] | None, condition: str = "true"
+    ) -> str:
+        collections = {each.collection for each in files}
+        if hidden := sorted(slot for each in collections for slot in self._hidden_in(each)):
+            condition += f" AND NOT {among('slot', hidden)}"
+        if slots is not None:
+            condition += f" AND {among('slot', slots)}"
+        return statements.scan(self._manifest.folder, kind, files, condition)
+
+    def _hidden_in(self, collection: str) -> list[int]:
+        """Returns the slots that the member has lost, and that files may still have."""
+        if collection not in self._hidden:
+            slots = self._manifest.hidden(collection, "NOT is_gone")
+            if record := self._collection(collection):
+                revision = self._manifest.revision(collection)
+                slots += lost_slots(self._state, record, self._member, revision)
+            self._hidden[collection] = slots
+        return self._hidden[collection]
+
+
+class Lake:
+    """A mirror's private samples. Making one touches no file and loads no library.
+
+    Attributes:
+        folder: Where they are.
+        head: How far the lake has come, as its writer last said.
+    """
+
+    def __init__(self, database: Database, mirror_folder: Path) -> None:
+        self.folder = (mirror_folder / FOLDER_NAME).resolve()
+        self.head = Head()
+        self._database = database
+        self._engine = Engine(self.folder, _THREADS)
+        self._changed = asyncio.Event()
+
+    @contextmanager
+    def snapshot(self, connection: Connection, now_us: int) -> Iterator[Snapshot]:
+        """Yields the lake beside a snapshot of the database, in any thread or process.
+
+        Raises:
+            LedgerError: MIRROR_NOT_READY after a recovery, until the lake has dropped what the
+                ledger lost; or one of the codes that begin with DATABASE.
+        """
+        with lake_errors(self.folder), closing(Manifest(self.folder)) as manifest:
+            if not is_on_chain(connection, manifest.head):
+                with self._database.reading() as newer:
+                    if not is_on_chain(newer, manifest.head):
+                        detail = "its private samples are not yet compared with its blocks"
+                        raise LedgerError(Code.MIRROR_NOT_READY, detail)
+            yield Snapshot(manifest, self._engine, connection, now_us)
+
+    async def wait_beyond(self, version: int) -> int:
+        """Waits until the lake has a greater version, and returns that."""
+        while self.head.version <= version:
+            await self._changed.wait()
+        return self.head.version
+
+    async def wait_for_height(self, height: int) -> None:
+        """Waits until each segment up to a block is taken in, or noted as missing."""
+        while self.head.height < height:
+            await self._changed.wait()
+
+    def note(self, head: Head) -> None:
+        """Records the writer's progress, and wakes those who wait."""
+        if head != self.head:
+            self.head = head
+            self._changed.set()
+            self._changed = asyncio.Event()
+
+    def close(self) -> None:
+        """Frees DuckDB's memory."""
+        self._engine.close()
+
+
+def _ascending(slots: Slots) -> list[int] | None:
+    return None if slots is None else sorted(slots)
+
+
+def _meets(slots: list[int] | None, first: int, last: int) -> bool:
+    return slots is None or bisect_left(slots, first) < bisect_left(slots, last + 1)
+
+
+def _within(from_us: int, to_us: int, after_height: int, height: int) -> str:
+    times = f"time_us >= {from_us:d} AND time_us < {to_us:d}"
+    return f"{times} AND height > {after_height:d} AND height <= {height:d}"
+
+
+def _hours(day: int, from_us: int, to_us: int) -> int:
+    """Returns the bits of those hours of a day that a period touches."""
+    first, last = from_us // HOUR_US - day * HOURS, (to_us - 1) // HOUR_US - day * HOURS
+    return (2 << min(last, HOURS - 1)) - 1 & -1 << max(first, 0)
