@@ -33,13 +33,14 @@ from twinledger.proofs.verify import check_claim, trusted_head, verify
 from twinledger.twins.approvals import approval_key
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.models import model_key
-from twinledger.twins.series.range_totals import covering_keys
+from twinledger.twins.series.range_totals import check_range, covering_keys
 from twinledger.v1 import ledger_service_pb2 as pb
 
 if TYPE_CHECKING:
     from twinledger.ledger.content import header
     from twinledger.proofs import approvals, traces
     from twinledger.proofs.checking import openings
+    from twinledger.proofs.series.result import ProvenSeries
 else:
     header = deferred("twinledger.ledger.content.header")
     openings = deferred("twinledger.proofs.checking.openings")
@@ -86,6 +87,7 @@ _MESSAGES: dict[str, Any] = {
     "parts": pb.PartsClaim,
     "updates": pb.UpdatesClaim,
     "block_transactions": pb.BlockTransactionsClaim,
+    "series": pb.SeriesClaim,
 }
 
 
@@ -198,6 +200,23 @@ def totals(
 
 
 @checked
+def private_series(
+    twin_id: TwinName, series: PathName, start: Time, end: Time, *, detail: str = "samples"
+) -> Question:
+    """Asks for a private series from one full hour until before another. Only a reader gets it.
+
+    `detail` is `samples`, `hours` for the totals of each hour, or `totals`. A proof of totals still
+    holds the samples of hours that are corrected or not sealed. See `Proof.series` for the result.
+
+    Raises:
+        LedgerError: BAD_REQUEST for other bounds.
+    """
+    period = {"from_us": microseconds(start), "to_us": microseconds(end)}
+    check_range(**period)
+    return Question("series", {"twin_id": twin_id, "series": series, **period, "detail": detail})
+
+
+@checked
 def models(model_ids: Iterable[str]) -> Question:
     """Asks for models as they were registered. `Models.resolve` names all that one builds on."""
     return state(map(model_key, model_ids))
@@ -266,7 +285,7 @@ class Proof:
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the file; if the disk is full, an existing file stays unchanged.
 
-        Only its owner may read the proof of a private value or a file.
+        Only its owner may read the proof of a private value, a file or a private series.
 
         Raises:
             OSError: it cannot be written.
@@ -275,7 +294,8 @@ class Proof:
         if target.exists() and not target.is_file():
             Path(path).write_bytes(self.raw)  # a pipe or a terminal
         else:
-            durable.replace(target, self.raw, private="opening" in self.proven.claim.facts)
+            is_private = bool({"opening", "disclosed"} & self.proven.claim.facts.keys())
+            durable.replace(target, self.raw, private=is_private)
 
     def check_file(self, path: str | os.PathLike[str]) -> None:
         """Checks that a file is the one that this proof describes.
@@ -286,6 +306,11 @@ class Proof:
         """
         with Path(path).open("rb") as file:
             openings.with_file(self.proven, Path(path).name, header.read_chunks(file))
+
+    @property
+    def series(self) -> "ProvenSeries | None":
+        """The samples, totals and gaps, if this is the proof of a private series."""
+        return self.proven.claim.series
 
     @property
     def trusted_head(self) -> TrustedHead | None:
@@ -359,6 +384,11 @@ def _only_requested_parts(claim: Any, twins: Sequence[pb.TwinPart]) -> bool:
     )
 
 
+def _same_series(claim: Any, series: str) -> bool:
+    keys = [each.leaf.key for each in claim.state.twin.leaves]
+    return keys == [f"private/telemetry/{series}".encode()]
+
+
 def _one_block(claim: Any, height: int) -> bool:
     return [_height(each) for each in claim.blocks] == [height]
 
@@ -393,6 +423,15 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("updates", "page_size"): _anything,
     ("block_transactions", "height"): _one_block,
     ("block_transactions", "indexes"): _anything,
+    ("series", "twin_id"): lambda claim, twin_id: claim.state.twin.id == twin_id,
+    ("series", "series"): _same_series,
+    ("series", "height"): lambda claim, height: _height(claim.state) == height,
+    ("series", "from_us"): lambda claim, time_us: claim.from_us == time_us,
+    ("series", "to_us"): lambda claim, time_us: claim.to_us == time_us,
+    ("series", "detail"): lambda claim, detail: claim.detail == detail,
+    # The result names all that is left out.
+    ("series", "without_bindings"): _anything,
+    ("series", "without_public"): _anything,
 }
 """For each kind and field of a question, the check that a claim matches the field's value."""
 

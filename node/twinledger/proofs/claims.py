@@ -306,6 +306,81 @@ class BlockReceipts:
 
 
 @frozen
+class SeriesState:
+    """The records behind a claim about a private series, after a block.
+
+    Attributes:
+        block: The block.
+        twin: The twin, with the series' record as its only leaf.
+        number: The twin's number.
+        values: That number's record, collections, days and public totals; keys ascending.
+    """
+
+    block: BlockProof
+    twin: PartProof
+    number: int
+    values: tuple[ValueProof, ...]
+
+
+@frozen
+class Refusal:
+    """The maker's word that a leaf does not count. The key 0 stands for all that is cut off."""
+
+    key: int
+    code: str
+
+
+@frozen
+class SegmentProof:
+    """A segment's details, an excerpt of its tree, and refusals with ascending keys."""
+
+    details: bytes
+    excerpt: tuple[bytes, ...]
+    refused: tuple[Refusal, ...] = ()
+
+
+@frozen
+class DayProof:
+    """One day of a collection.
+
+    Attributes:
+        lacks: ``missing`` or ``expired`` if nothing of it is shown; else empty.
+        seal: The number of the seal that is used, or 0.
+        links: The links of all later segments, joined.
+        excerpt: An excerpt of the seal.
+        segments: Those later segments that could hold a part of the period.
+    """
+
+    lacks: str
+    seal: int
+    links: bytes
+    excerpt: tuple[bytes, ...] = ()
+    segments: tuple[SegmentProof, ...] = ()
+
+
+@frozen
+class SeriesClaim:
+    """Claims the samples or totals of a private series over whole hours.
+
+    Attributes:
+        state: The ledger's records.
+        from_us: The beginning of the period.
+        to_us: Its end, which is excluded.
+        detail: ``totals``, ``hours`` or ``samples``.
+        days: Each day of the period that has segments, by day and then by collection.
+        withheld: The numbers of the bindings that are not shown, ascending.
+    """
+
+    kind: ClassVar[str] = "series"
+    state: SeriesState
+    from_us: int
+    to_us: int
+    detail: str
+    days: tuple[DayProof, ...]
+    withheld: tuple[int, ...] = ()
+
+
+@frozen
 class CaseClaim:
     """The evidence for a case: what a sender chose to show of one twin and those related to it.
 
@@ -336,6 +411,7 @@ Claim = (
     | PartsClaim
     | TransactionsClaim
     | CaseClaim
+    | SeriesClaim
 )
 CLAIMS: dict[str, type[Claim]] = {
     each.kind: each
@@ -352,5 +428,6 @@ CLAIMS: dict[str, type[Claim]] = {
         PartsClaim,
         TransactionsClaim,
         CaseClaim,
+        SeriesClaim,
     )
 }

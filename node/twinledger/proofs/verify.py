@@ -44,7 +44,9 @@ from twinledger.proofs.claims import Claim, HeadClaim
 
 if TYPE_CHECKING:
     from twinledger.proofs.checking import case, history, reads, transactions
+    from twinledger.proofs.series import checking as series
 else:
+    series = deferred("twinledger.proofs.series.checking")
     case = deferred("twinledger.proofs.checking.case")
     history = deferred("twinledger.proofs.checking.history")
     transactions = deferred("twinledger.proofs.checking.transactions")
@@ -63,6 +65,7 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "parts": lambda claim, head: reads.check_parts(claim, head),  # noqa: PLW0108
     "transactions": lambda claim, head: reads.check_transactions(claim, head),  # noqa: PLW0108
     "case": lambda claim, head: case.check_case(claim, head),  # noqa: PLW0108
+    "series": lambda claim, head: series.check_series(claim, head),  # noqa: PLW0108
 }
 _ORIGIN: Final = re.compile(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?")
 

@@ -24,6 +24,8 @@ from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
 from twinledger.twins.approvals import ApprovalRecord, find_approval
+from twinledger.twins.private.bindings import find_private_series
+from twinledger.twins.state_keys import series_leaf_key
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
@@ -78,6 +80,17 @@ class ProofVisibility:
         """Raises ACCESS_DENIED unless the caller may read a key of a twin's tree."""
         if not self.visibility.reads_leaf(twin_id, key):
             raise _denied("it is hidden from this identity")
+
+    def hidden_bindings(self, twin_id: TwinId, series: str) -> set[int]:
+        """Returns the numbers of a series' bindings of which the caller is no reader.
+
+        Raises:
+            LedgerError: ACCESS_DENIED if the twin's access rules hide the series.
+        """
+        self.require_leaf(twin_id, series_leaf_key(series).encode())
+        record = find_private_series(self.visibility.state, twin_id, series)
+        bindings = enumerate(record.bindings if record else ())
+        return {number for number, it in bindings if not it.is_read_by(self.visibility.reader)}
 
     def require_whole(self) -> None:
         """Raises ACCESS_DENIED unless the caller may read everything."""

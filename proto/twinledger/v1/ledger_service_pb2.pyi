@@ -978,6 +978,56 @@ class BlockTransactionsClaim(google.protobuf.message.Message):
 global___BlockTransactionsClaim = BlockTransactionsClaim
 
 @typing.final
+class SeriesClaim(google.protobuf.message.Message):
+    """The samples or totals of a private series over whole hours. Ask the node of a reader's member."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    FROM_US_FIELD_NUMBER: builtins.int
+    TO_US_FIELD_NUMBER: builtins.int
+    DETAIL_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    WITHOUT_BINDINGS_FIELD_NUMBER: builtins.int
+    WITHOUT_PUBLIC_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    series: builtins.str
+    """The series."""
+    from_us: builtins.int
+    """The beginning of the period, a full hour; microseconds since 1970."""
+    to_us: builtins.int
+    """Its end, which is excluded."""
+    detail: builtins.str
+    """"totals", "hours" for the totals of each hour, or "samples"."""
+    height: builtins.int
+    """The state after this height. Absent: after the newest certified block."""
+    without_public: builtins.bool
+    """Leave out the totals of samples from before the series was private. That is a gap."""
+    @property
+    def without_bindings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+        """The numbers of bindings to leave out, besides those that the caller may not read."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        from_us: builtins.int = ...,
+        to_us: builtins.int = ...,
+        detail: builtins.str = ...,
+        height: builtins.int | None = ...,
+        without_bindings: collections.abc.Iterable[builtins.int] | None = ...,
+        without_public: builtins.bool = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_height", b"_height", "detail", b"detail", "from_us", b"from_us", "height", b"height", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id", "without_bindings", b"without_bindings", "without_public", b"without_public"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+
+global___SeriesClaim = SeriesClaim
+
+@typing.final
 class ProveRequest(google.protobuf.message.Message):
     """Asks for a proof."""
 
@@ -995,6 +1045,7 @@ class ProveRequest(google.protobuf.message.Message):
     PARTS_FIELD_NUMBER: builtins.int
     UPDATES_FIELD_NUMBER: builtins.int
     BLOCK_TRANSACTIONS_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
     TRUSTED_SIZE_FIELD_NUMBER: builtins.int
     UNDER_SIZE_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
@@ -1062,6 +1113,10 @@ class ProveRequest(google.protobuf.message.Message):
     def block_transactions(self) -> global___BlockTransactionsClaim:
         """Some transactions of a block: a claim of kind transactions."""
 
+    @property
+    def series(self) -> global___SeriesClaim:
+        """A private series."""
+
     def __init__(
         self,
         *,
@@ -1077,15 +1132,16 @@ class ProveRequest(google.protobuf.message.Message):
         parts: global___PartsClaim | None = ...,
         updates: global___UpdatesClaim | None = ...,
         block_transactions: global___BlockTransactionsClaim | None = ...,
+        series: global___SeriesClaim | None = ...,
         trusted_size: builtins.int = ...,
         under_size: builtins.int = ...,
         min_height: builtins.int = ...,
         settled: builtins.bool = ...,
         with_head: builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "parts", b"parts", "property", b"property", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "min_height", b"min_height", "parts", b"parts", "property", b"property", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions"] | None: ...
+    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "min_height", b"min_height", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series"] | None: ...
 
 global___ProveRequest = ProveRequest
 

@@ -6,11 +6,14 @@ from typing import Any, Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
+from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
+from twinledger.proofs.building.series import SeriesDraft, SeriesSource
 from twinledger.proofs.claims import Claim
+from twinledger.proofs.series.scope import Scope
 from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -20,10 +23,11 @@ _UPDATES_BY_DEFAULT: Final = 100
 
 @frozen
 class PermittedClaims:
-    """The claims of one builder that one caller may have."""
+    """The claims of one builder that one caller may have. Only a holder has a `source`."""
 
     builder: Builder
     visibility: ProofVisibility
+    source: SeriesSource | None = None
 
     def claim(self, kind: str, request: Any) -> Claim:
         """Returns the claim of a kind, which is named like its field in ProveRequest.
@@ -146,6 +150,20 @@ class PermittedClaims:
             self.builder, request.height, indexes, is_visible, self.visibility.shows_effect
         )
 
+    def series(self, request: pb.SeriesClaim) -> Claim:
+        """Returns the claim of a private series, without the bindings of other readers."""
+        draft, hidden = self._draft(request)
+        hidden.update(_bounded(request.without_bindings))
+        scope = Scope(request.from_us, request.to_us, request.detail)
+        return draft.claim(scope, hidden, with_public=not request.without_public)
+
+    def _draft(self, request: pb.SeriesClaim) -> tuple[SeriesDraft, set[int]]:
+        name = self._twin(request.twin_id), names.path(request.series, PATH_DEPTH_MAX)
+        hidden, state = self.visibility.hidden_bindings(*name), self.visibility.visibility.state
+        if self.source is None:
+            raise LedgerError(Code.SERIES_IS_PRIVATE, "only a reader's node proves its samples")
+        return SeriesDraft(self.builder, self.source, state, name, _height(request)), hidden
+
     def _twin(self, text: str) -> TwinId:
         twin_id = names.twin_id(text)
         self.visibility.require_twin(twin_id)
@@ -165,6 +183,7 @@ _MAKERS: Final[dict[str, Callable[[PermittedClaims, Any], Claim]]] = {
     "parts": PermittedClaims.parts,
     "updates": PermittedClaims.updates,
     "block_transactions": PermittedClaims.block_transactions,
+    "series": PermittedClaims.series,
 }
 
 

@@ -15,6 +15,7 @@ from twinledger.proofs.claims import Claim
 from twinledger.proofs.wording.phrases import moment, name, plural
 
 if TYPE_CHECKING:
+    from twinledger.proofs.series.result import ProvenSeries
     from twinledger.proofs.wording import overviews, summaries
 else:
     overviews = deferred("twinledger.proofs.wording.overviews")
@@ -30,12 +31,14 @@ class CheckedClaim:
         statements: What is proven, in technical sentences.
         not_proven: What a reader might wrongly take to be proven.
         facts: The proven data for programs, in JSON's types only.
+        series: The same as typed records, if the claim is of a private series.
     """
 
     header: BlockHeader
     statements: tuple[str, ...]
     not_proven: tuple[str, ...]
     facts: dict[str, Any]
+    series: ProvenSeries | None = None
 
 
 @frozen

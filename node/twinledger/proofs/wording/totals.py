@@ -23,13 +23,24 @@ def totals_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator[str
     totals = facts["totals"]
     when = f"{moment(header.time_us)} (block {header.height})"
     yield f"On {when} the ledger had recorded {figures_phrase(totals)}. {corrected(totals)}"
+    yield from file_sentences(facts)
+    yield from correction_sentences(totals)
+
+
+def file_sentences(facts: dict[str, Any]) -> Iterator[str]:
+    """Yields the sentences on a file of samples, if one was checked."""
+    which = "recorded samples" if facts.get("complete", True) else "samples that this proof counts"
     if file := facts.get("samples"):
         outside = plural(file["outside"], "sample")
         yield (
-            f"For these dates the file {name(file['name'])} holds exactly the recorded samples."
+            f"For these dates the file {name(file['name'])} holds exactly the {which}."
             + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
         )
         yield from file.get("remarks", ())
+
+
+def correction_sentences(totals: dict[str, Any]) -> Iterator[str]:
+    """Yields who corrected which samples, when and why."""
     for record in totals["correction_records"]:
         origin = record["origin"]
         who = f"On {moment(origin['block_time_us'])} {names(origin['authors'])}"

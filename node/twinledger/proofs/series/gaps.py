@@ -1,0 +1,112 @@
+"""The parts of a period that an answer about a private series lacks, each with a plain sentence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from enum import StrEnum
+from typing import TYPE_CHECKING, Final
+
+from twinledger.ledger.errors import Code
+from twinledger.ledger.frozen import frozen
+from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.proofs.wording.phrases import moment, name
+
+if TYPE_CHECKING:
+    from twinledger.segments.leaves import Omission
+
+
+class GapKind(StrEnum):
+    """The reason for a gap."""
+
+    PRIVATE = "private"
+    """The period has other readers."""
+    ERASED = "erased"
+    EXPIRED = "expired"
+    MISSING = "missing"
+    """Bytes that the ledger names have not arrived."""
+    REFUSED = "refused"
+    """Samples or corrections were sent, and do not count."""
+    DISPUTED = "disputed"
+    """The answer rests on a seal of a day whose sealing a member disputes."""
+    PUBLIC = "public"
+    """A proof does not list the samples from before the series was private."""
+
+
+_SENTENCES: Final = {
+    GapKind.PRIVATE: "Any samples {when} that are for other readers are left out",
+    GapKind.ERASED: "Samples {when} were erased, if there were any",
+    GapKind.EXPIRED: "Any samples {when} have expired",
+    GapKind.MISSING: "Data{sent} is missing, and may hold samples or corrections {when}",
+    GapKind.REFUSED: "Data{sent} was refused ({code}), and may hold samples or corrections {when}",
+    GapKind.DISPUTED: "The seal of the samples {when} is DISPUTED by {author}",
+    GapKind.PUBLIC: "Any samples {when} that were recorded in public are not listed",
+}
+
+
+@frozen
+class Gap:
+    """A period in which an answer may lack samples, or be wrong. Its text is a plain sentence.
+
+    Attributes:
+        kind: Why.
+        from_us: The beginning of the period, microseconds since 1970.
+        to_us: Its end, which is excluded.
+        author: Who sent what is missing or refused, or who disputes; else empty.
+        code: The error code of a refusal; else empty.
+        is_makers_word: Whether only the maker of a proof says that this is the reason.
+    """
+
+    kind: GapKind
+    from_us: int
+    to_us: int
+    author: str = ""
+    code: str = ""
+    is_makers_word: bool = False
+
+    @classmethod
+    def of_hours(cls, kind: GapKind, day: int, hours: int, author: str = "") -> Gap:
+        """Returns the gap from the first to the last of a day's hours, which are given as bits."""
+        first, day_us = (hours & -hours).bit_length() - 1, day * DAY_US
+        return cls(kind, day_us + first * HOUR_US, day_us + hours.bit_length() * HOUR_US, author)
+
+    @classmethod
+    def of_omission(cls, omission: Omission, day: int, hours: int) -> Gap:
+        """Returns the gap of an omission that concerns some of these hours of a day."""
+        gap = cls.of_hours(GapKind.MISSING, day, omission.hours & hours, omission.author)
+        is_missing = omission.code == Code.CONTENT_UNAVAILABLE.value
+        return gap if is_missing else replace(gap, kind=GapKind.REFUSED, code=omission.code)
+
+    @property
+    def sentence(self) -> str:
+        """What is lacking, in plain words."""
+        text = _SENTENCES[self.kind].format(
+            when=f"dated from {moment(self.from_us)} until before {moment(self.to_us)}",
+            sent=f" that {name(self.author)} sent" if self.author else "",
+            author=name(self.author),
+            code=name(self.code),
+        )
+        return text + ("; only the proof's maker says so." if self.is_makers_word else ".")
+
+    def __str__(self) -> str:
+        return self.sentence
+
+    def to_json(self) -> object:
+        """Returns its JSON form, which also has the sentence."""
+        return record_to_json(self, sentence=self.sentence)
+
+
+def merged(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
+    """Returns gaps in the order of time. Those that touch, and are otherwise equal, become one."""
+    result: list[Gap] = []
+    for gap in sorted(gaps, key=lambda each: (_cause(each), each.from_us)):
+        if result and _cause(last := result[-1]) == _cause(gap) and gap.from_us <= last.to_us:
+            result[-1] = replace(last, to_us=max(last.to_us, gap.to_us))
+        else:
+            result.append(gap)
+    return tuple(sorted(result, key=lambda each: each.from_us))
+
+
+def _cause(gap: Gap) -> tuple[str, str, str, bool]:
+    return gap.kind, gap.author, gap.code, gap.is_makers_word
