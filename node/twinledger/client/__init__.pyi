@@ -138,6 +138,9 @@ from twinledger.twins.commands import Command as Command
 from twinledger.twins.content.records import Content as Content
 from twinledger.twins.content.records import Holder as Holder
 from twinledger.twins.models.records import ModelRecord as ModelRecord
+from twinledger.twins.private.bindings import PrivateSeries as PrivateSeries
+from twinledger.twins.private.bindings import SeriesBinding as SeriesBinding
+from twinledger.twins.private.defaults import PrivateModel as PrivateModel
 from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property

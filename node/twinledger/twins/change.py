@@ -10,7 +10,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
-from twinledger.twins.records import SeriesSpan, TwinRecord, encode_origin
+from twinledger.twins.records import Origin, SeriesSpan, TwinRecord, encode_origin
 from twinledger.twins.tree import leaf_salt
 
 _REPLACED_BYTES: Final = 2_048
@@ -63,6 +63,18 @@ def note_change(context: Context, kind: EventKind, twin_id: str, name: str = "")
     """Leaves a migration, a changed relationship or a trigger for the rules that follow."""
     if context.details is not None:
         context.details.append(Detail(context.operation_index, kind, twin_id, name, [], []))
+
+
+def origin_of(context: Context, observed_at_us: int | None) -> Origin:
+    """Returns the origin of the records that an operation writes."""
+    return Origin(
+        context.transaction_id,
+        tuple([author.identity for author in context.authors]),
+        observed_at_us,
+        context.time_us,
+        context.height,
+        context.transaction_index,
+    )
 
 
 def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:

@@ -58,6 +58,7 @@ from twinledger.twins.fleets import FLEETS, decode_fleet
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.models.relationships import RELATIONSHIP_TYPES
 from twinledger.twins.policy import POLICIES, Policy
+from twinledger.twins.private import bindings, collections, days, defaults, terms
 from twinledger.twins.records import (
     DESCRIBED_RELATIONSHIP_FORM,
     PROPERTY_FORM,
@@ -251,6 +252,15 @@ def _count_record(state: StateDraft, key: bytes, _raw: bytes) -> None:
     state.count(key, 1)
 
 
+def _count_private_record(state: StateDraft, key: bytes, _raw: bytes) -> None:
+    tallies.count_private_record(state, key, 1)
+
+
+def _check_private_name(text: str) -> None:
+    top, _, series = text.partition("/")
+    names.path(series if top == "telemetry" else "", PATH_DEPTH_MAX)
+
+
 def _state_leaf(
     prefix: bytes, readers: Readers, decode: Callable[[bytes], object] = decode_leaf
 ) -> StateLeafKind:
@@ -327,6 +337,17 @@ CONTENT: Final = TwinLeafKind(
         state, key, erased=contents.Content.decode(*contents.split_content_key(key), raw).erased
     ),
     outside_policy="content/",
+)
+PRIVATE_SERIES: Final = TwinLeafKind(
+    prefix=bindings.PRIVATE_SERIES,
+    readers=Readers.PATH_READERS,
+    name="private series",
+    plural="private_series",
+    form=bindings.PRIVATE_SERIES_FORM,
+    read=bindings.PrivateSeries.read,
+    check_name=_check_private_name,
+    count=lambda state, key, raw: tallies.count_private_series(state, key, len(raw), True),
+    outside_policy="private/",
 )
 
 TABLE = KindTable(
@@ -432,6 +453,26 @@ TABLE = KindTable(
         readers=Readers.APPROVAL_READERS,
         decode=lambda number, raw: approvals.ApprovalRecord.decode(int(number), raw),
     ),
+    PRIVATE_SERIES,
+    _state_leaf(bindings.PRIVATE_TWINS, Readers.TWIN_ADMINISTRATORS, bindings.PrivateTwin.decode),
+    StateLeafKind(
+        prefix=bindings.TWIN_COUNT_KEY,
+        readers=Readers.NOBODY_ELSE,
+        decode=lambda _, raw: bindings.twin_count(raw),
+        count=_count_private_record,
+    ),
+    _state_leaf(bindings.TWIN_NUMBERS, Readers.NOBODY_ELSE),
+    StateLeafKind(
+        prefix=defaults.PRIVATE_MODELS,
+        readers=Readers.EVERYONE,
+        decode=lambda _, raw: defaults.decode_private_models(raw),
+        count=_count_private_record,
+    ),
+    _state_leaf(collections.COLLECTIONS, Readers.NOBODY_ELSE, collections.Collection.decode),
+    _state_leaf(collections.CHANGES, Readers.NOBODY_ELSE, collections.Change.decode),
+    _state_leaf(days.DAYS, Readers.NOBODY_ELSE, days.Day.decode),
+    _state_leaf(terms.FORMER_TERMS, Readers.NOBODY_ELSE, terms.FormerTerms.decode),
+    _state_leaf(terms.FORMER_FLEETS, Readers.NOBODY_ELSE),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 

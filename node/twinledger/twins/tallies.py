@@ -16,6 +16,10 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
 * ``accepted/MEMBER/followed``: the member's twins that a rule has followed;
 * ``fleet/MEMBER``, ``families/MEMBER``: 1 while there is such a record;
+* ``private-models/MEMBER``, ``private-twins``: likewise; ``private``: the number of these;
+* ``private/ID``: the bytes of the records of a twin's private series;
+* ``private/ID/telemetry/PATH``: the private series at or below a path, which may be empty. With a
+  ``/`` appended: the one at that very path;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -164,6 +168,47 @@ def meets_property(state: CountedState, twin_id: TwinId, path: str) -> bool:
     return state.tally(key) > 0 or any(
         state.get(each) is not None for each in (key, *_folders(key))
     )
+
+
+def count_private_record(state: StateDraft, key: bytes, by: int) -> None:
+    """Counts the record of a member's private models, or that of the number of private twins."""
+    state.count(key, by)
+    state.count(b"private", by)
+
+
+def has_private(state: CountedState) -> bool:
+    """Returns whether any series or model of the ledger is private."""
+    return state.tally(b"private") > 0
+
+
+def count_private_series(state: StateDraft, key: bytes, grown: int, is_new: bool) -> None:
+    """Counts the bytes by which the record of a private series grew, given its state key."""
+    twin = b"/".join(key.split(b"/")[:2])
+    state.count(twin, grown)
+    if is_new:
+        for path in [twin + b"/telemetry", key + b"/", key, *_folders(key)]:
+            state.count(path, 1)
+
+
+def private_bytes(state: CountedState, twin_id: str) -> int:
+    """Returns the size of the records of a twin's private series."""
+    return state.tally(f"private/{twin_id}".encode()) if has_private(state) else 0
+
+
+def private_count(state: CountedState, twin_id: str) -> int:
+    """Returns how many private series a twin has, erased ones included."""
+    return state.tally(f"private/{twin_id}/telemetry".encode())
+
+
+def is_private_series(state: CountedState, twin_id: str, series: str) -> bool:
+    """Returns whether a series is private."""
+    return state.tally(f"private/{twin_id}/telemetry/{series}/".encode()) > 0
+
+
+def meets_private_series(state: CountedState, twin_id: str, path: str) -> bool:
+    """Returns whether a private series lies at, above or below a path without its top."""
+    key = f"private/{twin_id}/telemetry/{path}".encode()
+    return state.tally(key) > 0 or any(state.tally(each + b"/") for each in _folders(key))
 
 
 def _folders(key: bytes) -> Iterator[bytes]:

@@ -14,6 +14,7 @@ import twinledger.v1.access_pb2
 import twinledger.v1.content_pb2
 import twinledger.v1.governance_pb2
 import twinledger.v1.model_pb2
+import twinledger.v1.private_series_pb2
 import twinledger.v1.rule_pb2
 import twinledger.v1.telemetry_pb2
 import twinledger.v1.value_pb2
@@ -133,6 +134,13 @@ class Operation(google.protobuf.message.Message):
     CLOSE_ALARM_FIELD_NUMBER: builtins.int
     TRIGGER_RULE_FIELD_NUMBER: builtins.int
     END_RULE_FIELD_NUMBER: builtins.int
+    BIND_SERIES_FIELD_NUMBER: builtins.int
+    UNSHARE_SERIES_FIELD_NUMBER: builtins.int
+    ERASE_SERIES_FIELD_NUMBER: builtins.int
+    SET_PRIVATE_MODEL_FIELD_NUMBER: builtins.int
+    COMMIT_SEGMENT_FIELD_NUMBER: builtins.int
+    SEAL_DAY_FIELD_NUMBER: builtins.int
+    ANSWER_SEAL_FIELD_NUMBER: builtins.int
     @property
     def create_twin(self) -> global___CreateTwin:
         """Creates a twin."""
@@ -297,6 +305,34 @@ class Operation(google.protobuf.message.Message):
     def end_rule(self) -> twinledger.v1.rule_pb2.EndRule:
         """Protocol 2. Frees a twin from a rule that followed it."""
 
+    @property
+    def bind_series(self) -> twinledger.v1.private_series_pb2.BindSeries:
+        """Protocol 3. Makes series private, or gives them other readers."""
+
+    @property
+    def unshare_series(self) -> twinledger.v1.private_series_pb2.UnshareSeries:
+        """Protocol 3. Takes private series away from readers."""
+
+    @property
+    def erase_series(self) -> twinledger.v1.private_series_pb2.EraseSeries:
+        """Protocol 3. Erases private series at every holder."""
+
+    @property
+    def set_private_model(self) -> twinledger.v1.private_series_pb2.SetPrivateModel:
+        """Protocol 3. Makes the series of a model's twins private."""
+
+    @property
+    def commit_segment(self) -> twinledger.v1.private_series_pb2.CommitSegment:
+        """Protocol 3. Commits to a file of private samples."""
+
+    @property
+    def seal_day(self) -> twinledger.v1.private_series_pb2.SealDay:
+        """Protocol 3. Commits to the file that replaces a day's segments."""
+
+    @property
+    def answer_seal(self) -> twinledger.v1.private_series_pb2.AnswerSeal:
+        """Protocol 3. Confirms or disputes such a seal."""
+
     def __init__(
         self,
         *,
@@ -341,10 +377,17 @@ class Operation(google.protobuf.message.Message):
         close_alarm: global___CloseAlarm | None = ...,
         trigger_rule: twinledger.v1.rule_pb2.TriggerRule | None = ...,
         end_rule: twinledger.v1.rule_pb2.EndRule | None = ...,
+        bind_series: twinledger.v1.private_series_pb2.BindSeries | None = ...,
+        unshare_series: twinledger.v1.private_series_pb2.UnshareSeries | None = ...,
+        erase_series: twinledger.v1.private_series_pb2.EraseSeries | None = ...,
+        set_private_model: twinledger.v1.private_series_pb2.SetPrivateModel | None = ...,
+        commit_segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
+        seal_day: twinledger.v1.private_series_pb2.SealDay | None = ...,
+        answer_seal: twinledger.v1.private_series_pb2.AnswerSeal | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "close_alarm", b"close_alarm", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "close_alarm", b"close_alarm", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule", "bind_series", "unshare_series", "erase_series", "set_private_model", "commit_segment", "seal_day", "answer_seal"] | None: ...
 
 global___Operation = Operation
 

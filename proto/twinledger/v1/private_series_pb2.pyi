@@ -80,12 +80,15 @@ class UnshareSeries(google.protobuf.message.Message):
     READERS_FIELD_NUMBER: builtins.int
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    FORMER_OWNER_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin; it may be retired."""
     expected_version: builtins.int
     """Compare-and-set, as in UpdateTwin."""
     observed_at_us: builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
+    former_owner: builtins.str
+    """The member whose periods it reaches, if that is not the twin's present owner."""
     @property
     def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The series, strictly ascending."""
@@ -102,9 +105,10 @@ class UnshareSeries(google.protobuf.message.Message):
         readers: collections.abc.Iterable[builtins.str] | None = ...,
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
+        former_owner: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "readers", b"readers", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "readers", b"readers", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload
@@ -122,12 +126,15 @@ class EraseSeries(google.protobuf.message.Message):
     SERIES_FIELD_NUMBER: builtins.int
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    FORMER_OWNER_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin; it may be retired."""
     expected_version: builtins.int
     """Compare-and-set, as in UpdateTwin."""
     observed_at_us: builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
+    former_owner: builtins.str
+    """The member whose periods it reaches, if that is not the twin's present owner."""
     @property
     def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The series, strictly ascending."""
@@ -139,9 +146,10 @@ class EraseSeries(google.protobuf.message.Message):
         series: collections.abc.Iterable[builtins.str] | None = ...,
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
+        former_owner: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload

@@ -423,6 +423,7 @@ class Twin(google.protobuf.message.Message):
     SERIES_FIELD_NUMBER: builtins.int
     COMMANDS_FIELD_NUMBER: builtins.int
     CONTENTS_FIELD_NUMBER: builtins.int
+    PRIVATE_SERIES_FIELD_NUMBER: builtins.int
     PARTIAL_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """Its id."""
@@ -460,6 +461,10 @@ class Twin(google.protobuf.message.Message):
     def contents(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ContentRecord]:
         """Its private properties and files, erased ones included, ordered by path."""
 
+    @property
+    def private_series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord]:
+        """Protocol 3. Its private series, erased ones included, ordered by name."""
+
     def __init__(
         self,
         *,
@@ -475,11 +480,127 @@ class Twin(google.protobuf.message.Message):
         series: collections.abc.Iterable[global___Series] | None = ...,
         commands: collections.abc.Iterable[global___Command] | None = ...,
         contents: collections.abc.Iterable[global___ContentRecord] | None = ...,
+        private_series: collections.abc.Iterable[global___PrivateSeriesRecord] | None = ...,
         partial: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commands", b"commands", "contents", b"contents", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["commands", b"commands", "contents", b"contents", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "private_series", b"private_series", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
 
 global___Twin = Twin
+
+@typing.final
+class PrivateSeriesRecord(google.protobuf.message.Message):
+    """The ledger's record of a private series. Its samples are with its readers."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    @typing.final
+    class Binding(google.protobuf.message.Message):
+        """Who may read one period. A height of 0 means never."""
+
+        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+        OWNER_FIELD_NUMBER: builtins.int
+        READERS_FIELD_NUMBER: builtins.int
+        KEEP_DAYS_FIELD_NUMBER: builtins.int
+        FROM_US_FIELD_NUMBER: builtins.int
+        TO_US_FIELD_NUMBER: builtins.int
+        BEGUN_FIELD_NUMBER: builtins.int
+        ENDED_FIELD_NUMBER: builtins.int
+        CLOSED_FIELD_NUMBER: builtins.int
+        REMOVED_FIELD_NUMBER: builtins.int
+        ERASED_FIELD_NUMBER: builtins.int
+        SOLD_FIELD_NUMBER: builtins.int
+        owner: builtins.str
+        """The twin's owner when it began."""
+        keep_days: builtins.int
+        """How many days after its end a day's samples are destroyed. 0: never."""
+        from_us: builtins.int
+        """The beginning of its period, by the samples' own time."""
+        to_us: builtins.int
+        """The end of that period; the end of the year 9999 until it has ended."""
+        begun: builtins.int
+        """The height that made it."""
+        ended: builtins.int
+        """The height that ended its period. It still takes late samples."""
+        closed: builtins.int
+        """The height after which it takes no samples."""
+        erased: builtins.int
+        """The height that erased it."""
+        sold: builtins.int
+        """The first height after it began at which the twin was transferred."""
+        @property
+        def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+            """The subjects with which it began, ascending."""
+
+        @property
+        def removed(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord.Removal]:
+            """The readers who lost it, in order."""
+
+        def __init__(
+            self,
+            *,
+            owner: builtins.str = ...,
+            readers: collections.abc.Iterable[builtins.str] | None = ...,
+            keep_days: builtins.int = ...,
+            from_us: builtins.int = ...,
+            to_us: builtins.int = ...,
+            begun: builtins.int = ...,
+            ended: builtins.int = ...,
+            closed: builtins.int = ...,
+            removed: collections.abc.Iterable[global___PrivateSeriesRecord.Removal] | None = ...,
+            erased: builtins.int = ...,
+            sold: builtins.int = ...,
+        ) -> None: ...
+        def ClearField(self, field_name: typing.Literal["begun", b"begun", "closed", b"closed", "ended", b"ended", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "owner", b"owner", "readers", b"readers", "removed", b"removed", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
+
+    @typing.final
+    class Removal(google.protobuf.message.Message):
+        """The removal of a reader."""
+
+        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+        READER_FIELD_NUMBER: builtins.int
+        HEIGHT_FIELD_NUMBER: builtins.int
+        reader: builtins.str
+        """The subject."""
+        height: builtins.int
+        """Its block."""
+        def __init__(
+            self,
+            *,
+            reader: builtins.str = ...,
+            height: builtins.int = ...,
+        ) -> None: ...
+        def ClearField(self, field_name: typing.Literal["height", b"height", "reader", b"reader"]) -> None: ...
+
+    NAME_FIELD_NUMBER: builtins.int
+    NUMBER_FIELD_NUMBER: builtins.int
+    BINDINGS_FIELD_NUMBER: builtins.int
+    ORIGIN_FIELD_NUMBER: builtins.int
+    name: builtins.str
+    """Its name."""
+    number: builtins.int
+    """Its position among its twin's private series."""
+    @property
+    def bindings(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord.Binding]:
+        """Its periods with their readers, oldest first."""
+
+    @property
+    def origin(self) -> global___Origin:
+        """The last change of these."""
+
+    def __init__(
+        self,
+        *,
+        name: builtins.str = ...,
+        number: builtins.int = ...,
+        bindings: collections.abc.Iterable[global___PrivateSeriesRecord.Binding] | None = ...,
+        origin: global___Origin | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["origin", b"origin"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "name", b"name", "number", b"number", "origin", b"origin"]) -> None: ...
+
+global___PrivateSeriesRecord = PrivateSeriesRecord
 
 @typing.final
 class TwinUpdate(google.protobuf.message.Message):

@@ -9,4 +9,5 @@ from twinledger.client.operations._fields import *
 from twinledger.client.operations.agreements import *
 from twinledger.client.operations.consortium import *
 from twinledger.client.operations.documents import *
+from twinledger.client.operations.private_series import *
 from twinledger.client.operations.twins import *

@@ -11,6 +11,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.commands import command_leaf_key
 from twinledger.twins.content.records import content_leaf_key
+from twinledger.twins.private.bindings import SeriesBinding, private_leaf_key
 from twinledger.twins.state_keys import series_leaf_key
 
 
@@ -34,7 +35,8 @@ class Difference:
             properties, or True if it has none; a series' is a map of its `count` and its latest
             sample's `time` and `value`; a request's one of its `value` and, once it is answered,
             its `result` or `error`; that of `content/PATH` one of its `commitment` and `readers`,
-            or else of `erased_through`.
+            or else of `erased_through`; that of `private/telemetry/SERIES` a list with the `from`,
+            present `readers` and `keep_days` of each binding, and its `to` once it has ended.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -116,3 +118,11 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         present: PropertyValue = {"commitment": record.commitment, "readers": [*record.readers]}
         erased: PropertyValue = {"erased_through": record.erased_through}
         yield content_leaf_key(record.path), erased if record.erased else present
+    for private in twin.private_series:
+        yield private_leaf_key(private.name), [_period(each) for each in private.bindings]
+
+
+def _period(it: SeriesBinding) -> PropertyValue:
+    end = {"to": Timestamp(it.to_us)} if it.ended else {}
+    start = Timestamp(it.from_us)
+    return {"from": start, **end, "readers": [*it.present_readers], "keep_days": it.keep_days}

@@ -25,6 +25,7 @@ from twinledger.ledger.names import (
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
@@ -164,6 +165,19 @@ def content_from_message(twin_id: str, message: twin_service_pb2.ContentRecord) 
     )
 
 
+def private_series_from_message(message: twin_service_pb2.PrivateSeriesRecord) -> PrivateSeries:
+    """Converts the protobuf message of a private series' record."""
+    bindings, origin = tuple(map(_binding, message.bindings)), origin_from_message(message.origin)
+    return PrivateSeries(message.name, message.number, bindings, origin)
+
+
+def _binding(message: twin_service_pb2.PrivateSeriesRecord.Binding) -> SeriesBinding:
+    fields: dict[str, Any] = {name: getattr(message, name) for name in SeriesBinding.__match_args__}
+    fields["readers"] = tuple(message.readers)
+    fields["removed"] = tuple((each.reader, each.height) for each in message.removed)
+    return SeriesBinding(**fields)
+
+
 def _explain_missing(record: object, name: str) -> NoReturn:
     """Raises the error for a missing attribute; for one that a whole twin has, with advice."""
     text = f"{type(record).__name__!r} object has no attribute {name!r}"
@@ -215,6 +229,7 @@ class TwinSummary:
         series: Iterable[Series],
         commands: Iterable[Command],
         contents: Iterable[Content] = (),
+        private_series: Iterable[PrivateSeries] = (),
         *,
         partial: bool,
     ) -> "Twin":
@@ -227,6 +242,7 @@ class TwinSummary:
             commands=tuple(sorted(commands, key=lambda each: each.number)),
             contents=tuple(sorted(contents, key=lambda each: each.path)),
             partial=partial,
+            private_series=tuple(sorted(private_series, key=lambda each: each.name)),
         )
 
     @classmethod
@@ -257,6 +273,7 @@ class Twin(TwinSummary):
         partial: Whether it has parts that this identity may not read.
         opened: Each private property that is not erased, with its value or the reason why there
             is none. `reported` and `desired` include those values that fit the twin's model.
+        private_series: The records of its private series, erased ones too, by name.
     """
 
     properties: tuple[Property, ...]
@@ -266,6 +283,7 @@ class Twin(TwinSummary):
     contents: tuple[Content, ...] = ()
     partial: bool = False
     opened: tuple[OpenedContent, ...] = ()
+    private_series: tuple[PrivateSeries, ...] = ()
 
     @property
     def reported(self) -> dict[str, PropertyValue]:
@@ -281,12 +299,16 @@ class Twin(TwinSummary):
         """Returns its JSON form, which also has the values by path."""
         reported = {path: value_to_json(value) for path, value in self.reported.items()}
         desired = {path: value_to_json(value) for path, value in self.desired.items()}
+        private = [each.name for each in self.private_series]
         names = names_entry(
-            [*reported, *desired, *(each.name for each in self.series)],
+            [*reported, *desired, *(each.name for each in self.series), *private],
             [(each.name, each.target_id) for each in self.relationships],
         )
         own = name_entry(self.id)
-        return record_to_json(self, reported=reported, desired=desired, **own, **names)
+        content = record_to_json(self, reported=reported, desired=desired, **own, **names)
+        if not self.private_series:
+            del content["private_series"]
+        return content
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
         values: dict[str, PropertyValue] = {
@@ -307,6 +329,7 @@ class Twin(TwinSummary):
             map(_series, message.series),
             (_command(message.twin_id, each) for each in message.commands),
             (content_from_message(message.twin_id, each) for each in message.contents),
+            map(private_series_from_message, message.private_series),
             partial=message.partial,
         )
 

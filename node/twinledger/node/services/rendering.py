@@ -18,6 +18,7 @@ from twinledger.twins.access import READ_ALL
 from twinledger.twins.access_rules import AnyRule, FleetRule, Permission, SignOff
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.series.range_totals import Totals
 from twinledger.twins.state_kinds import read_leaf
@@ -211,11 +212,24 @@ def content_message(content: Content) -> twin_service_pb2.ContentRecord:
     )
 
 
+def private_series_message(series: PrivateSeries) -> twin_service_pb2.PrivateSeriesRecord:
+    """Renders the record of a private series."""
+    message = twin_service_pb2.PrivateSeriesRecord(
+        name=series.name, number=series.number, origin=origin_message(series.origin)
+    )
+    for each in series.bindings:
+        fields = {name: getattr(each, name) for name in each.__match_args__}
+        fields["removed"] = [{"reader": name, "height": height} for name, height in each.removed]
+        message.bindings.add(**fields)
+    return message
+
+
 _LEAF_MESSAGES: Final[dict[str, Callable[[Any], object]]] = {
     "relationships": _relationship_message,
     "series": _series_message,
     "commands": _command_message,
     "contents": content_message,
+    "private_series": private_series_message,
 }
 
 

@@ -133,6 +133,11 @@ LEAF_WORDS: Final = {
         written="The record alone does not show what it says. It was last written by",
         nouns=("private property or file", "private properties or files"),
     ),
+    "private series": LeafWords(
+        lambda twin_id, leaf: f"a record of {name(twin_id)}'s {name(leaf['key'])}",
+        lambda twin_id, key: f"no record of {name(twin_id)}'s {name(key)}",
+        nouns=("private series", "private series"),
+    ),
 }
 """The words for each kind, by its `TwinLeafKind.name`."""
 

@@ -485,6 +485,14 @@ def _replace_node(message: governance_pb2.ReplaceNode) -> Actions:
     return [(Verb.ADD, "a server for a company that had none")]
 
 
+def _series_of(message: Any) -> str:
+    return f"{name(message.twin_id)}'s series {names(message.series)}"
+
+
+def _day_of(message: Any) -> str:
+    return f"day {message.day} of the collection {name(message.collection)}"
+
+
 def complete(table: Mapping[str, Any], choices: Iterable[Any]) -> None:
     """Raises INTERNAL unless the table has words under the `name` of every choice."""
     missing = [each.name for each in choices if each.name not in table]
@@ -517,6 +525,15 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "put_content": _put_content,
     "share_content": _share_content,
     "erase_content": lambda message: [(Verb.ERASE, content_phrase(message.twin_id, message.path))],
+    "bind_series": lambda it: [(Verb.MAKE, f"{_series_of(it)} private for {names(it.readers)}")],
+    "unshare_series": lambda it: [
+        (Verb.STOP, f"sharing {_series_of(it)} with {names(it.readers)}")
+    ],
+    "erase_series": lambda it: [(Verb.ERASE, f"the private samples of {_series_of(it)}")],
+    "set_private_model": lambda it: [(Verb.SET, f"the readers of the model {value(it.model)}")],
+    "commit_segment": lambda it: [(Verb.ADD, f"private samples to {_day_of(it)}")],
+    "seal_day": lambda it: [(Verb.MAKE, f"seal {it.number} of {_day_of(it)}")],
+    "answer_seal": lambda it: [(Verb.ANSWER, f"seal {it.number} of {_day_of(it)}")],
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,

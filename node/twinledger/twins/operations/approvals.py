@@ -42,6 +42,8 @@ _NOT_APPROVABLE: Final = {
     "put_content": "it would hold a private value or a file",
     "recount_samples": "a recount goes before the approval of its correction",
     "trigger_rule": "a trigger needs nobody's consent",
+    "commit_segment": "it would hold private samples",
+    **dict.fromkeys(("seal_day", "answer_seal"), "a seal is the word of one member"),
 }
 
 _Parser = Callable[[operation_pb2.Operation, Limits], ParsedOperation]
@@ -265,8 +267,8 @@ def _answer(context: Context, *, approves: bool, reason: str = "") -> Answer:
     return Answer(approves, author.public_key, reason, origin)
 
 
-def kinds(parse: _Parser) -> Sequence[Kind]:
-    """Returns the kinds, given the registry's parser for the operations inside an approval."""
+def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int]) -> Sequence[Kind]:
+    """Returns the kinds, given the registry's functions for the operations inside an approval."""
     return (
         OperationKind(
             message=operation_pb2.AskApproval,
@@ -281,7 +283,7 @@ def kinds(parse: _Parser) -> Sequence[Kind]:
                 if each.kind.key_proofs is not None
                 for proof in each.kind.key_proofs(each.value)
             ],
-            protocol=since_protocol_2,
+            protocol=lambda message: max([2, *map(protocol_of, message.operations)]),
         ),
         OperationKind(
             message=operation_pb2.Approve,

@@ -30,7 +30,7 @@ from twinledger.ledger.wire import optional
 from twinledger.twins import tallies
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import Permission, Subject, protocol_of
-from twinledger.twins.change import chained_salt, store_update
+from twinledger.twins.change import chained_salt, origin_of, store_update
 from twinledger.twins.content.records import (
     HOLDERS_MAX,
     OPEN_PATHS_MAX,
@@ -47,7 +47,6 @@ from twinledger.twins.models import model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
-from twinledger.twins.records import Origin
 from twinledger.v1 import content_pb2
 
 _Message = TypeVar(
@@ -116,7 +115,7 @@ def put(state: StateDraft, operation: PutContent, context: Context) -> Event:
         path=path,
         number=number,
         commitment=operation.commitment,
-        origin=_origin(context, operation.observed_at_us),
+        origin=origin_of(context, operation.observed_at_us),
         readers=operation.readers,
         provider=context.first_member if before is None or before.erased else before.provider,
         holders=() if before is None else before.holders,
@@ -302,7 +301,7 @@ def erase(state: StateDraft, operation: EraseContent, context: Context) -> Event
     twin = load_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     content = _load_to_administer(state, guard, operation.path, operation.expected_version)
-    version, erasure = twin.version + 1, _origin(context, operation.observed_at_us)
+    version, erasure = twin.version + 1, origin_of(context, operation.observed_at_us)
     erased = replace(content, readers=(), erased_through=version, erasure=erasure)
     _store(state, erased, version, context)
     tallies.mark_content(state, content_key(twin.twin_id, content.path), erased=True)
@@ -353,17 +352,6 @@ def _store(state: StateDraft, content: Content, version: int, context: Context) 
     content = replace(content, holders=tuple([holders[member] for member in sorted(holders)]))
     key = content_key(content.twin_id, content.path)
     state.put(key, content.encode(chained_salt(context, key, state.get(key))))
-
-
-def _origin(context: Context, observed_at_us: int | None) -> Origin:
-    return Origin(
-        context.transaction_id,
-        tuple([author.identity for author in context.authors]),
-        observed_at_us,
-        context.time_us,
-        context.height,
-        context.transaction_index,
-    )
 
 
 def _work(path: str, readers: Sequence[str], authors: int) -> int:

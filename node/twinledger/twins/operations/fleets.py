@@ -24,6 +24,7 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.models import load_model
 from twinledger.twins.policy import NO_POLICY, RULE_BYTES, Policy
+from twinledger.twins.private.changing import keep_fleet
 from twinledger.v1 import operation_pb2
 
 
@@ -58,6 +59,7 @@ def put_fleet_rule(state: StateDraft, operation: PutFleetRule, context: Context)
         limit = f"{fleets.RULES_MAX} rules for {fleets.MODELS_MAX} models in {bytes_max:,} bytes"
         detail = f"{member} would have too many fleet rules; the limit is {limit}"
         raise LedgerError(Code.POLICY_TOO_LARGE, detail)
+    keep_fleet(state, member, context)
     fleets.store_fleet(state, member, fleet)
     return Event(EventKind.FLEET_RULES_CHANGED, member, 0)
 
@@ -96,6 +98,7 @@ def delete_fleet_rule(state: StateDraft, operation: DeleteFleetRule, context: Co
         where = f"{operation.path} of its twins" if operation.path else "its whole twins"
         detail = f"{member} has no {named} at {where} of the model {name}"
         raise LedgerError(Code.NO_SUCH_POLICY_ENTRY, detail)
+    keep_fleet(state, member, context)
     fleets.store_fleet(
         state, member, fleets.with_model_rules(fleet, name, rules.without_rule(rule))
     )

@@ -61,10 +61,10 @@ class Guard:
         twin, access = self.twin, self.access
         if access.policy is NO_POLICY:  # the default rules decide all paths alike
             if paths:
-                self._require_at(permission, paths[0])
+                self.require_at(permission, paths[0])
         else:
             for path in paths:
-                self._require_at(permission, path)
+                self.require_at(permission, path)
             for sign_off in access.sign_offs(permission, *paths):
                 self.require_signed(sign_off)
         if expected_version is not None and twin.version != expected_version:
@@ -76,7 +76,8 @@ class Guard:
                 )
             raise LedgerError(Code.VERSION_MISMATCH, detail)
 
-    def _require_at(self, permission: Permission, path: str) -> None:
+    def require_at(self, permission: Permission, path: str) -> None:
+        """Raises ACCESS_DENIED unless an author has a permission. It checks no sign-off."""
         for author in self.authors:
             if self.access.decide(author, permission, path).allowed:
                 return

@@ -27,6 +27,7 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard, require_keeper, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import NO_POLICY
+from twinledger.twins.private.changing import keep_terms
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
     PROPERTY_FORM,
@@ -278,6 +279,7 @@ def retire(state: StateDraft, operation: RetireTwin, context: Context) -> Event:
     guard.require(Permission.TRANSFER, (WHOLE_TWIN,), operation.expected_version)
     if operation.successor_id is not None and not context.rebuilding:
         load_twin(state, operation.successor_id)
+    keep_terms(state, twin, context)
     ended = replace(twin, retired=True, successor_id=operation.successor_id)
     return store_update(state, ended, context, EventKind.TWIN_RETIRED)
 

@@ -41,6 +41,7 @@ from twinledger.twins.operations.lifecycle import (
     with_readable_changes,
 )
 from twinledger.twins.operations.relationships import PROPERTY_BYTE_WORK
+from twinledger.twins.private.changing import keep_terms
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import (
     DESCRIBED_RELATIONSHIP_FORM,
@@ -141,6 +142,7 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     if context.details is not None:
         carry_over(state, previous, twin, context)
         note_change(context, EventKind.TWIN_MIGRATED, twin.twin_id)
+    keep_terms(state, previous, context)
     return store_update(state, twin, context, EventKind.TWIN_MIGRATED, count)
 
 

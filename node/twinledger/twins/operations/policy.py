@@ -37,6 +37,7 @@ from twinledger.twins.commands import drop_commands
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
+from twinledger.twins.private.changing import keep_terms, sell_series
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding
@@ -233,6 +234,7 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     handed = replace(twin, owner=operation.new_owner)
     if context.details is not None:
         _require_agreed(binding.carry_over(state, twin, handed, context), operation, context)
+    sell_series(state, twin, context, operation.observed_at_us)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 
 
@@ -286,6 +288,7 @@ def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:
 
 
 def _store(state: StateDraft, twin: TwinRecord, policy: Policy, context: Context) -> Event:
+    keep_terms(state, twin, context)
     store_policy(state, twin.twin_id, policy, context)
     return store_update(state, twin, context, EventKind.POLICY_CHANGED)
 

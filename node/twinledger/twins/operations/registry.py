@@ -25,8 +25,10 @@ from twinledger.twins.operations import (
     migration,
     models,
     policy,
+    private_series,
     relationships,
     rules,
+    segments,
     telemetry,
 )
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -74,6 +76,7 @@ def _register_all() -> dict[str, Kind]:
             *content.KINDS,
             *corrections.KINDS,
             rules.END,
+            *private_series.KINDS,
         ],
         consortium_kinds=[
             *identities.KINDS,
@@ -83,9 +86,11 @@ def _register_all() -> dict[str, Kind]:
             *models.KINDS,
             *rules.KINDS,
             *fleets.KINDS,
-            *approvals.kinds(read_operation),
+            *approvals.kinds(read_operation, _protocol_of),
             corrections.RECOUNT,
             rules.TRIGGER,
+            private_series.SET_MODEL,
+            *segments.KINDS,
         ],
     )
 
@@ -103,6 +108,12 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
     kind, fields = KINDS[field], getattr(message, field)
     value, protocol = kind.read(fields, limits), kind.protocol
     return ParsedOperation(kind, value, 1 if protocol is None else protocol(fields))
+
+
+def _protocol_of(message: operation_pb2.Operation) -> int:
+    field = message.WhichOneof("kind") or ""
+    protocol = KINDS[field].protocol
+    return 1 if protocol is None else protocol(getattr(message, field))
 
 
 KINDS: Final[dict[str, Kind]] = _register_all()

@@ -4,5 +4,6 @@ The samples themselves are in files beside the chain (``segments``). The specifi
 ``docs/formats/protocol-3.md``.
 
 Read in this order: ``keys`` (the numbers that stand for series), ``collections``, ``bindings``,
-``days`` (segments and seals), ``terms`` (a twin's rights and model at an earlier height).
+``days`` (segments and seals), ``terms`` (a twin's rights and model at an earlier height),
+``defaults`` (private models), ``contracts`` (rules that read a series), ``changing``.
 """

@@ -214,6 +214,14 @@ def twin_number_key(number: int) -> bytes:
     return TWIN_NUMBERS + str(number).encode()
 
 
+def twin_count(raw: bytes | None) -> int:
+    """Returns the number in the record at `TWIN_COUNT_KEY`, or raises DATA_DAMAGED."""
+    count = 0 if raw is None else decode_leaf(raw)
+    if not isinstance(count, int):
+        raise LedgerError(Code.DATA_DAMAGED, "the number of twins with private series")
+    return count
+
+
 def find_private_series(state: StateView, twin_id: str, series: str) -> PrivateSeries | None:
     """Returns the record of a series; None if it was never private."""
     raw = state.get(private_series_key(twin_id, series))

@@ -17,8 +17,8 @@ from twinledger.ledger.state import StateView, decode_leaf, split_leaf
 from twinledger.twins.fleets import fleet_key
 from twinledger.twins.policy import policy_key
 from twinledger.twins.private.bindings import SeriesBinding, find_private_twin
-from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import twin_key
 
 FORMER_TERMS: Final[bytes] = b"former-terms/"
 FORMER_FLEETS: Final[bytes] = b"former-fleet/"
@@ -97,7 +97,8 @@ def terms_before(
 
     A sale freezes them, so that the seller's late samples count and the buyer adds none.
     """
-    twin, private = load_twin(state, twin_id), find_private_twin(state, twin_id)
+    twin = TwinRecord.decode(twin_id, state.get(twin_key(twin_id)) or b"")
+    private = find_private_twin(state, twin_id)
     former: dict[bytes, bytes] = {}
     changed, last = binding.sold or (private.changed if private else 0), INT_MAX
     while changed >= min(height, binding.sold or height):

@@ -1,0 +1,141 @@
+"""Writes the records of private series, and keeps the terms that other operations replace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.state import StateDraft, StateView
+from twinledger.twins import tallies
+from twinledger.twins.change import chained_salt, origin_of
+from twinledger.twins.fleets import fleet_key
+from twinledger.twins.policy import policy_key
+from twinledger.twins.private import bindings, terms
+from twinledger.twins.private.bindings import PrivateSeries, PrivateTwin, SeriesBinding
+from twinledger.twins.private.collections import Change, Collection, change_key, collection_key
+from twinledger.twins.records import TwinRecord
+
+COLLECTION_WORK: Final = 250
+"""The cost of a collection's record and of its change, with their paths in the state tree."""
+SERIES_WORK: Final = 120
+"""The cost of a series' record, without its bindings."""
+BYTES_PER_WORK: Final = 8
+_TERMS_WORK: Final = 400
+
+
+def charge_capped(context: Context, work: int) -> None:
+    """Counts work, but at most 3/4 of the budget, so that the operation fits under any limits."""
+    context.budget.charge(min(work, context.limits.max_block_work * 3 // 8))
+
+
+def record_work(state: StateView, key: bytes) -> int:
+    """Returns the cost of decoding and encoding the record at a key, if there is one."""
+    return len(state.get(key) or b"") // BYTES_PER_WORK
+
+
+def ended(binding: SeriesBinding, context: Context) -> SeriesBinding:
+    """Returns a binding whose period ends with this block, unless it has ended before."""
+    if binding.ended:
+        return binding
+    return replace(binding, ended=context.height, to_us=context.time_us)
+
+
+def store_series(state: StateDraft, twin_id: str, series: PrivateSeries, context: Context) -> None:
+    """Stores the record of a series."""
+    key = bindings.private_series_key(twin_id, series.name)
+    previous = state.get(key)
+    raw = series.encode(chained_salt(context, key, previous))
+    tallies.count_private_series(state, key, len(raw) - len(previous or b""), previous is None)
+    state.put(key, raw)
+
+
+def store_twin(state: StateDraft, twin_id: str, private: PrivateTwin, context: Context) -> None:
+    """Stores the record of a twin."""
+    key = bindings.private_twin_key(twin_id)
+    state.put(key, private.encode(chained_salt(context, key, state.get(key))))
+
+
+def number_twin(state: StateDraft, twin_id: str, context: Context) -> int:
+    """Gives a twin the next number. A reader who rebuilds it knows of no other twin."""
+    if not state.tally(bindings.TWIN_COUNT_KEY):
+        tallies.count_private_record(state, bindings.TWIN_COUNT_KEY, 1)
+    if context.rebuilding:
+        return 1
+    number = bindings.twin_count(state.get(bindings.TWIN_COUNT_KEY)) + 1
+    state.put(bindings.TWIN_COUNT_KEY, encode(number))
+    state.put(bindings.twin_number_key(number), encode(twin_id))
+    return number
+
+
+def add_collection(state: StateDraft, collection: Collection) -> None:
+    """Stores the record of a collection, unless it has one."""
+    if state.get(key := collection_key(collection.id)) is None:
+        state.put(key, collection.encode())
+
+
+def note_in_collections(state: StateDraft, collections: Iterable[str], change: Change) -> None:
+    """Adds a change to each of these collections."""
+    for name in collections:
+        before = Collection.decode(state.get(collection_key(name)) or b"")
+        state.put(collection_key(name), replace(before, revision=before.revision + 1).encode())
+        state.put(change_key(name, before.revision + 1), change.encode())
+
+
+def keep_terms(state: StateDraft, twin: TwinRecord, context: Context) -> None:
+    """Keeps the terms of a twin with private series. Call it before they are changed."""
+    if not context.rebuilding and tallies.private_bytes(state, twin.twin_id):
+        store_twin(state, twin.twin_id, _with_kept_terms(state, twin, context, 0), context)
+
+
+def _with_kept_terms(
+    state: StateDraft, twin: TwinRecord, context: Context, more_work: int
+) -> PrivateTwin:
+    own_key = bindings.private_twin_key(twin.twin_id)
+    raw = state.get(own_key) or b""
+    private = PrivateTwin.decode(raw)
+    if context.rebuilding:
+        return private
+    work = _TERMS_WORK + len(raw) // BYTES_PER_WORK + COLLECTION_WORK * len(private.collections)
+    charge_capped(context, work + more_work)
+    note_in_collections(state, private.collections, Change(context.height, private.number, False))
+    if private.changed != context.height:
+        key = terms.former_terms_key(twin.twin_id, context.height)
+        policy, salt = state.get(policy_key(twin.twin_id)) or b"", chained_salt(context, key, raw)
+        former = terms.FormerTerms(twin.model, policy, private.changed, twin.retired, salt)
+        state.put(key, former.encode())
+    return replace(private, changed=context.height)
+
+
+def sell_series(
+    state: StateDraft, twin: TwinRecord, context: Context, observed_at_us: int | None
+) -> None:
+    """Does as `keep_terms` for a transfer, and ends the periods of the twin's seller."""
+    twin_id = twin.twin_id
+    if not (size := tallies.private_bytes(state, twin_id)):
+        return
+    work = SERIES_WORK * tallies.private_count(state, twin_id) + size // BYTES_PER_WORK
+    private = _with_kept_terms(state, twin, context, work)
+    origin, height = origin_of(context, observed_at_us), context.height
+    for series in bindings.private_series_of(state, twin_id):
+        if not all(each.sold for each in series.bindings):
+            sold = [
+                it if it.sold else replace(ended(it, context), sold=height)
+                for it in series.bindings
+            ]
+            after = PrivateSeries(series.name, series.number, tuple(sold), origin)
+            store_series(state, twin_id, after, context)
+    store_twin(state, twin_id, replace(private, collections=(), restricted=False), context)
+
+
+def keep_fleet(state: StateDraft, member: str, context: Context) -> None:
+    """Keeps a member's fleet rules, once any series is private. Call it before they change."""
+    if not state.tally(bindings.TWIN_COUNT_KEY):
+        return
+    context.budget.charge(_TERMS_WORK)
+    if (previous := terms.fleet_changed(state, member)) != context.height:
+        former = encode([previous, state.get(fleet_key(member)) or b""])
+        state.put(terms.former_fleet_key(member, context.height), former)
+        state.put(terms.former_fleet_key(member), encode(context.height))

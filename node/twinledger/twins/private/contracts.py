@@ -1,0 +1,65 @@
+"""The rules that read a series, and which of their parties must agree to its readers."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import TypeAlias
+
+from twinledger.ledger.state import StateView
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.collections import EVERY_MEMBER, is_holder
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules.binding import binding_rules
+from twinledger.twins.rules.deciding import leaf_keys
+from twinledger.twins.rules.definitions import Definition
+from twinledger.twins.rules.records import VersionRecord, version_key
+
+Readings: TypeAlias = dict[str, dict[str, tuple[str, ...]]]
+"""For each series, the versions of rules that read it, with their parties."""
+
+
+def series_at(paths: Iterable[str]) -> set[str]:
+    """Returns the series that could hold the values at these paths of a twin."""
+    keys = [key for path in paths if path.startswith("telemetry/") for key in leaf_keys(path)]
+    return {key.removeprefix("telemetry/") for key in keys}
+
+
+def series_read_by(definition: Definition) -> set[str]:
+    """Returns the series of its own twin whose values or silence a rule reads."""
+    return series_at(definition.watched_paths)
+
+
+def rules_reading(state: StateView, twin: TwinRecord) -> Readings:
+    """Returns the series that the rules in force for a twin read."""
+    return readings_of(state, binding_rules(state, twin))
+
+
+def readings_of(state: StateView, versions: Iterable[str]) -> Readings:
+    """Returns the series that these versions read."""
+    readings: Readings = {}
+    for name in versions:
+        definition = VersionRecord.decode(state.get(version_key(name)) or b"").definition
+        parties = definition.second.terms.parties if definition.second else ()
+        for series in series_read_by(definition):
+            readings.setdefault(series, {})[name] = parties
+    return readings
+
+
+def loses_reader(member: str, before: Iterable[str], after: Collection[str]) -> bool:
+    """Returns whether an identity of a member may be a reader before a change, and not after it."""
+    if EVERY_MEMBER in after or f"member:{member}" in after:
+        return False
+    return is_holder([each for each in before if each not in after], member)
+
+
+def must_agree(
+    party: str, series: PrivateSeries | None, readers: Sequence[str], keep_days: int
+) -> bool:
+    """Returns whether a party of a rule that reads a series must sign for its next binding."""
+    if series is None:
+        return True
+    latest = series.latest
+    removed = dict(latest.removed)
+    before = [each for each in latest.readers if each not in removed]
+    is_shorter = keep_days > 0 and not 0 < latest.keep_days <= keep_days
+    return loses_reader(party, before, readers) or (is_shorter and is_holder(before, party))
