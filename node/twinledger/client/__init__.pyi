@@ -123,6 +123,8 @@ from twinledger.ledger.receipt import Receipt as Receipt
 from twinledger.ledger.roles import Role as Role
 from twinledger.predictions.form import ModelHash as ModelHash
 from twinledger.predictions.form import PredictionInput as PredictionInput
+from twinledger.proofs.series.gaps import Gap as Gap
+from twinledger.proofs.series.gaps import GapKind as GapKind
 from twinledger.queries.trace import Direction as Direction
 from twinledger.rule_text import Checked as Checked
 from twinledger.rule_text import InvalidRule as InvalidRule

@@ -9,13 +9,13 @@ from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, samples_by_series
+from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import Value
 from twinledger.inputs.times import microseconds
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.predictions import form
 from twinledger.predictions.form import (
@@ -68,9 +68,8 @@ class Predictions:
             LedgerError: as `twins.samples`.
         """
         twin = await self._reads.twin(twin_id, None)
-        samples = await read_samples(
-            self._session, self._reads, twin_id, series, start, end, twin.version
-        )
+        reader = SeriesReader(self._session, self._reads, twin_id, series)
+        samples = await reader.samples(start, end, twin)
         numbers = [
             (time_us, float(value))
             for time_us, value in sorted(samples, key=itemgetter(0))
@@ -97,6 +96,7 @@ class Predictions:
         inputs: Iterable[PredictionInput],
         assumptions: str = "",
         tolerance_seconds: FiniteSeconds = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Records the values that a twin's series is expected to have.
@@ -110,15 +110,18 @@ class Predictions:
             inputs: The `input` of each result of `read` that the model was given.
             assumptions: The conditions on which it holds, such as "pipe 20 is closed".
             tolerance_seconds: How far the time of a reading may be from that of its point.
+            public: Record it even if the target or an input is a private series. Every member
+                gets its values, and a hash by which guesses of the input can be tested.
             timeout_seconds: How long to try each call.
 
         Raises:
-            LedgerError: BAD_PREDICTION before anything is sent, or as `Ledger.submit`.
+            LedgerError: BAD_PREDICTION or SERIES_IS_PRIVATE before anything is sent, or as
+                `Ledger.submit`.
         """
         window_us = round(tolerance_seconds * 1e6)
         target = PredictionTarget(PredictionKind.FORECAST, twin_id, series, window_us)
         prediction = Prediction(target, model, tuple(inputs), assumptions, *_columns(points))
-        return await self._record(predictor, prediction, timeout_seconds)
+        return await self._record(predictor, prediction, timeout_seconds, public=public)
 
     async def anomaly(
         self,
@@ -133,6 +136,7 @@ class Predictions:
         events: PathName,
         horizon_seconds: FiniteSeconds,
         assumptions: str = "",
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Records how unusual a series' samples were; the arguments are those of `forecast`.
@@ -145,12 +149,14 @@ class Predictions:
         prediction = Prediction(
             target, model, tuple(inputs), assumptions, *_columns(scores), float(threshold)
         )
-        return await self._record(predictor, prediction, timeout_seconds)
+        return await self._record(predictor, prediction, timeout_seconds, public=public)
 
     async def _record(
-        self, predictor: str, prediction: Prediction, timeout_seconds: float | None
+        self, predictor: str, prediction: Prediction, timeout_seconds: float | None, *, public: bool
     ) -> TransactionReceipt:
         value = Prediction.from_value(prediction.to_value()).to_value()  # as a mirror will read it
+        if not public:
+            await self._require_public(prediction, timeout_seconds)
         values: dict[str, Value] = {form.PROPERTY: value}
         if prediction.target.kind is PredictionKind.ANOMALY:
             values[form.PEAK_PROPERTY] = max(value["values"])
@@ -165,6 +171,19 @@ class Predictions:
         if link not in [(each.name, each.target_id) for each in links]:
             changes.append(operations.relate(predictor, *link))
         return await self._writer.commit_all(changes, timeout_seconds)
+
+    async def _require_public(self, prediction: Prediction, seconds: float | None) -> None:
+        used = {(each.twin_id, each.series) for each in prediction.inputs}
+        used.add((prediction.target.twin_id, prediction.target.series))
+        for twin_id in sorted(dict(used)):
+            with suppress_codes(Code.TWIN_NOT_FOUND):
+                for each in (await self._reads.complete_twin(twin_id, seconds)).private_series:
+                    if (twin_id, each.name) in used:
+                        detail = (
+                            f"{each.name} of {twin_id}, but a prediction reaches every member and"
+                            " cannot be erased; pass public=True if that is meant"
+                        )
+                        raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
 
 
 def _columns(points: Pairs) -> tuple[tuple[int, ...], tuple[float, ...]]:

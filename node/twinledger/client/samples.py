@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import compress, count, groupby, pairwise
 from operator import gt
-from typing import Annotated, Any, ClassVar, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
@@ -23,6 +23,9 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import telemetry_pb2
+
+if TYPE_CHECKING:
+    from twinledger.proofs.series.gaps import Gap
 
 Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
 """The samples of a series: pairs of a time and a value, or `Samples`."""
@@ -42,7 +45,7 @@ class Samples:
         values: The value of each sample.
     """
 
-    __slots__ = ("times_us", "values")
+    __slots__ = ("_gaps", "times_us", "values")
 
     def __init__(
         self,
@@ -69,6 +72,15 @@ class Samples:
             except LedgerError as error:
                 raise LedgerError(error.code, f"sample {index:,}: {error.detail}") from None
 
+    @property
+    def gaps(self) -> "tuple[Gap, ...]":
+        """The periods in which a read of a private series may lack samples, and why."""
+        return getattr(self, "_gaps", ())
+
+    @gaps.setter
+    def gaps(self, gaps: "tuple[Gap, ...]") -> None:
+        self._gaps = gaps
+
     def __len__(self) -> int:
         return len(self.times_us)
 
@@ -84,11 +96,12 @@ class Samples:
     __hash__: ClassVar[None] = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
-        return f"<Samples: {len(self):,}>"
+        return f"<Samples: {len(self):,}{', with gaps' if self.gaps else ''}>"
 
     def to_json(self) -> Any:
-        """Returns its JSON form, the two columns."""
-        return {"times_us": self.times_us, "values": [value_to_json(each) for each in self.values]}
+        """Returns its JSON form, the two columns, and `gaps` if it has any."""
+        gaps = {"gaps": [each.to_json() for each in self.gaps]} if self.gaps else {}
+        return {"times_us": self.times_us, "values": [*map(value_to_json, self.values)], **gaps}
 
     def to_frame(self) -> Any:
         """Returns a pandas DataFrame with the column `value`, indexed by `time` in UTC."""

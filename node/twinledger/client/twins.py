@@ -16,7 +16,6 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Change
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.verified_reads import Reads
@@ -39,20 +38,18 @@ from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 
 if TYPE_CHECKING:
-    from twinledger.client import alarms, commands, migrating
+    from twinledger.client import alarms, commands, migrating, series_reads
     from twinledger.client.content import staging
     from twinledger.client.correcting import corrector as corrector_module
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
     from twinledger.client.reading import streams, twin_rules
-    from twinledger.client.reading.series import filled_hours, recorded_samples
 else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
     corrector_module = deferred("twinledger.client.correcting.corrector")
     migrating = deferred("twinledger.client.migrating")
-    filled_hours = deferred("twinledger.client.reading.series.filled_hours")
-    recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
+    series_reads = deferred("twinledger.client.series_reads")
     streams = deferred("twinledger.client.reading.streams")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     batcher_module = deferred("twinledger.client.delivery.batcher")
@@ -85,6 +82,9 @@ class Twins:
     @cached_property
     def _corrector(self) -> "partial[corrector_module.SeriesCorrector]":
         return partial(corrector_module.SeriesCorrector, self._session, self._writer, self._reads)
+
+    def _series(self, twin_id: str, series: str) -> "series_reads.SeriesReader":
+        return series_reads.SeriesReader(self._session, self._reads, twin_id, series)
 
     async def create(
         self,
@@ -373,9 +373,7 @@ class Twins:
         Each has only its changes within the range. They are proven, and so is that none is
         missing. They outlive the samples' blocks.
         """
-        return await recorded_samples.corrections_between(
-            self._session, self._reads, twin_id, series, start, end
-        )
+        return await self._series(twin_id, series).corrections(start, end)
 
     def batcher(
         self,
@@ -675,17 +673,13 @@ class Twins:
 
         Corrections are applied. Each hour is proven: its samples, their order, and that none is
         missing. How the samples of different hours interleave is the node's word. All are held in
-        memory.
+        memory. Private samples follow the public ones, hour by hour; see `Samples.gaps`.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more.
+            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more;
+                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
         """
-        samples = await recorded_samples.read_samples(
-            self._session, self._reads, twin_id, series, start, end
-        )
-        if not samples:
-            await warn_if_no_series(self._session, twin_id, series)
-        return samples
+        return await self._series(twin_id, series).samples(start, end)
 
     async def totals(
         self,
@@ -701,13 +695,11 @@ class Twins:
         They are proven, and so is that no period is missing. They outlive the samples' blocks.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds.
+            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds;
+                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
         """
-        request = twin_requests.totals(twin_id, series, microseconds(start), microseconds(end))
-        totals = (await self._reads.totals(request, timeout_seconds))[0]
-        if not totals.count:
-            await warn_if_no_series(self._session, twin_id, series)
-        return totals
+        period = microseconds(start), microseconds(end)
+        return await self._series(twin_id, series).totals(*period, timeout_seconds)
 
     async def hourly_totals(
         self, twin_id: TwinName, series: PathName, start: Time, end: Time
@@ -717,11 +709,8 @@ class Twins:
         They are fetched as needed, so not all at one height. Empty ones are proven too.
         """
         from_us, to_us = microseconds(start), microseconds(end)
-        async for hours in filled_hours.every_hour(self._reads, twin_id, series, from_us, to_us):
-            if hours[0].from_us == from_us and not any(each.count for each in hours):
-                await warn_if_no_series(self._session, twin_id, series)
-            for hour in hours:
-                yield hour
+        async for hour in self._series(twin_id, series).hours(from_us, to_us):
+            yield hour
 
     async def calendar_totals(
         self,
@@ -750,9 +739,7 @@ class Twins:
                 whose days do not begin at a full hour of UTC.
         """
         requests = twin_requests.calendar_periods(twin_id, series, (start, end), every, tz)
-        async for totals in filled_hours.every_step(self._reads, requests):
-            if totals.from_us == requests[0].from_us and not totals.count:
-                await warn_if_no_series(self._session, twin_id, series)
+        async for totals in self._series(twin_id, series).steps(requests):
             yield totals
 
     async def trace(

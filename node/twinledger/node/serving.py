@@ -21,6 +21,7 @@ from twinledger.node.listening.connections import ConnectionWatch, Port
 from twinledger.node.listening.ports import ServedPort, Tls, new_server
 from twinledger.node.open_files import shares_of
 from twinledger.node.resources import Resources
+from twinledger.node.segments.reading.source import SeriesReads
 from twinledger.node.services.consortium_service import ConsortiumService
 from twinledger.node.services.content_service import ContentService
 from twinledger.node.services.health_service import HealthService, ReflectionService
@@ -267,6 +268,7 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
             heads=components.heads,
             proving=Proving(chain, components.heads, paths),
             readers=components.readers,
+            series=SeriesReads(components.segments, components.readers),
         ),
         TwinService(
             chain, Updates(chain), components.notifier, components.watchers, components.readers

@@ -1028,6 +1028,30 @@ class SeriesClaim(google.protobuf.message.Message):
 global___SeriesClaim = SeriesClaim
 
 @typing.final
+class SeriesPage(google.protobuf.message.Message):
+    """Asks for as much of a private series' period as a node reads in about a second. The answer is a
+    claim alone, which may end at an earlier hour than was asked.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    FIRST_FILE_FIELD_NUMBER: builtins.int
+    ONLY_NUMBER_FIELD_NUMBER: builtins.int
+    first_file: builtins.int
+    """The `next_file` of the previous piece. Ask with that piece's height and end."""
+    only_number: builtins.bool
+    """Prove only the twin's number, in a claim of kind state. The caller must read a part of the period."""
+    def __init__(
+        self,
+        *,
+        first_file: builtins.int = ...,
+        only_number: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["first_file", b"first_file", "only_number", b"only_number"]) -> None: ...
+
+global___SeriesPage = SeriesPage
+
+@typing.final
 class ProveRequest(google.protobuf.message.Message):
     """Asks for a proof."""
 
@@ -1051,6 +1075,7 @@ class ProveRequest(google.protobuf.message.Message):
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
     SETTLED_FIELD_NUMBER: builtins.int
     WITH_HEAD_FIELD_NUMBER: builtins.int
+    PAGE_FIELD_NUMBER: builtins.int
     trusted_size: builtins.int
     """The size of the head that the proof begins at, which the verifier trusts; 0 begins at genesis."""
     under_size: builtins.int
@@ -1117,6 +1142,10 @@ class ProveRequest(google.protobuf.message.Message):
     def series(self) -> global___SeriesClaim:
         """A private series."""
 
+    @property
+    def page(self) -> global___SeriesPage:
+        """With `series`: answer with a page."""
+
     def __init__(
         self,
         *,
@@ -1138,9 +1167,10 @@ class ProveRequest(google.protobuf.message.Message):
         min_height: builtins.int = ...,
         settled: builtins.bool = ...,
         with_head: builtins.bool = ...,
+        page: global___SeriesPage | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "min_height", b"min_height", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "min_height", b"min_height", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series"] | None: ...
 
 global___ProveRequest = ProveRequest
@@ -1154,6 +1184,7 @@ class ProveResponse(google.protobuf.message.Message):
     BUNDLE_FIELD_NUMBER: builtins.int
     CLAIM_FIELD_NUMBER: builtins.int
     UNCERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
+    NEXT_FILE_FIELD_NUMBER: builtins.int
     bundle: builtins.bytes
     """The bundle (docs/formats), at most 16 MiB; empty when the claim alone was asked for."""
     claim: builtins.bytes
@@ -1164,14 +1195,17 @@ class ProveResponse(google.protobuf.message.Message):
     """The height that this node has executed, if it was not certified within some seconds, so that
     the proof is of an older state. 0 when the proof is current.
     """
+    next_file: builtins.int
+    """If not 0, the claim is a piece of a page: it has not opened its segments from this position on."""
     def __init__(
         self,
         *,
         bundle: builtins.bytes = ...,
         claim: builtins.bytes = ...,
         uncertified_height: builtins.int = ...,
+        next_file: builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["bundle", b"bundle", "claim", b"claim", "uncertified_height", b"uncertified_height"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["bundle", b"bundle", "claim", b"claim", "next_file", b"next_file", "uncertified_height", b"uncertified_height"]) -> None: ...
 
 global___ProveResponse = ProveResponse
 

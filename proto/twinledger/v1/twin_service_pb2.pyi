@@ -930,6 +930,7 @@ class GetTotalsRequest(google.protobuf.message.Message):
     HOURLY_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
     PERIODS_FIELD_NUMBER: builtins.int
+    PUBLIC_PART_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin's id."""
     series: builtins.str
@@ -942,6 +943,10 @@ class GetTotalsRequest(google.protobuf.message.Message):
     """Answer for each hour, at most 1,000, instead of for the whole range."""
     min_height: builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
+    public_part: builtins.bool
+    """Of a private series, count the samples from before it was private. Without this it is refused
+    with SERIES_IS_PRIVATE. LedgerService.Prove has its other samples.
+    """
     @property
     def periods(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Answer for each of these months, days or hours of the range instead, at most 1,000. They are
@@ -958,8 +963,9 @@ class GetTotalsRequest(google.protobuf.message.Message):
         hourly: builtins.bool = ...,
         min_height: builtins.int = ...,
         periods: collections.abc.Iterable[builtins.str] | None = ...,
+        public_part: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "periods", b"periods", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "periods", b"periods", "public_part", b"public_part", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
 
 global___GetTotalsRequest = GetTotalsRequest
 
@@ -1038,8 +1044,11 @@ class GetTotalsResponse(google.protobuf.message.Message):
 
     TOTALS_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
+    IS_PRIVATE_FIELD_NUMBER: builtins.int
     height: builtins.int
     """The height they were read at."""
+    is_private: builtins.bool
+    """True when the series is private, so that these are only its `public_part`."""
     @property
     def totals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Totals]:
         """One for the whole range, or one for each hour or named period in order, empty ones included."""
@@ -1049,8 +1058,9 @@ class GetTotalsResponse(google.protobuf.message.Message):
         *,
         totals: collections.abc.Iterable[global___Totals] | None = ...,
         height: builtins.int = ...,
+        is_private: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "totals", b"totals"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height", "is_private", b"is_private", "totals", b"totals"]) -> None: ...
 
 global___GetTotalsResponse = GetTotalsResponse
 

@@ -149,13 +149,18 @@ def totals(
 
 
 def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:
-    """Returns the labels and each row's cells; the number of corrections only if there are any."""
+    """Returns the labels and each row's cells; corrections and gaps only if there are any."""
     labels = ["samples", "min", "max", "sum", "mean"]
     labels += ["corrections"] if any(row.corrections for row in rows) else []
     cells: list[list[object]] = []
     for row in rows:
         sums = (None, None) if row.mean is None else (rounded(row.sum), rounded(row.mean))
         cells.append([row.count, row.min, row.max, *sums, row.corrections][: len(labels)])
+    if any(row.gaps for row in rows):
+        labels.append("gaps")
+        for row, own in zip(rows, cells, strict=True):
+            own.append(", ".join(sorted({gap.kind for gap in row.gaps})) or None)
+            own[0] = None if row.gaps and not row.count else row.count
     return labels, cells
 
 

@@ -46,6 +46,7 @@ async def warn_if_no_series(session: Session, twin_id: str, series: str) -> None
     async with best_effort(session, None):
         twin = await PlainReads(session).twin(twin_id, None)
         names = [each.name for each in twin.series]
+        names += [each.name for each in twin.private_series if each.name not in names]
         if series in names:
             return
         if series in twin.reported:

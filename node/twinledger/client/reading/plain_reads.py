@@ -41,6 +41,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
 from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
+from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.series.range_totals import PERIODS_MAX, Totals, combined
 from twinledger.twins.series.totals import TotalsKey
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
@@ -69,6 +70,7 @@ class PlainReads:
 
     def __init__(self, session: Session) -> None:
         self._session = session
+        self._has_met_private = False
 
     async def twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
         """Returns a twin."""
@@ -86,6 +88,7 @@ class PlainReads:
                 height=height,
             )
             response = await read_twin(node, seconds, request)
+            self._has_met_private |= bool(response.twin.private_series)
             return Twin.from_message(response.twin, response.height)
 
         return await self._session.read(attempt, timeout_seconds)
@@ -157,14 +160,24 @@ class PlainReads:
     async def totals(
         self, request: twin_service_pb2.GetTotalsRequest, timeout_seconds: float | None
     ) -> list[Totals]:
-        """Returns the totals of a range, or of each of its hours."""
+        """Returns the public totals of a range, or of each of its hours."""
 
         async def attempt(node: RemoteNode, seconds: float) -> list[Totals]:
-            request.min_height = self._session.seen.height
+            request.min_height, request.public_part = self._session.seen.height, True
             response = await node.twins.GetTotals(request, timeout=seconds)
+            self._has_met_private |= response.is_private
             return [totals_from_message(each) for each in response.totals]
 
         return await self._session.read(attempt, timeout_seconds)
+
+    async def private_series(
+        self, twin_id: str, series: str, timeout_seconds: float | None
+    ) -> PrivateSeries | None:
+        """Returns the record of a series whose twin or totals were just read, if it is private."""
+        if not self._has_met_private:
+            return None
+        twin = await self.twin(twin_id, timeout_seconds)
+        return next((each for each in twin.private_series if each.name == series), None)
 
     async def periods_or_whole(self, keys: Sequence[TotalsKey]) -> list[Totals]:
         """Returns what `period_totals` does; from a node of 1.1.0 or earlier, their whole range."""

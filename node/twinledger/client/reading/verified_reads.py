@@ -12,7 +12,7 @@ returned.
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, TypeAlias, TypeVar, cast
 
 from twinledger.client import proofs
 from twinledger.client.connection.all_members import ReportedAnswer
@@ -53,8 +53,10 @@ from twinledger.ledger.receipt import FAILURE_KINDS
 from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
+from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key
 from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.twins.series.totals import TotalsKey
+from twinledger.twins.state_kinds import read_leaf
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
@@ -76,6 +78,7 @@ else:
 
 Answer = TypeVar("Answer")
 
+_PRIVATE_SERIES_SINCE = 3
 _FIRST_SECONDS = 4.0
 """How long to wait for the chain's very first certified head; `connect` waited as long."""
 _UNPROVABLE = "cannot be proven while certification waits; commands show it with --unverified"
@@ -88,6 +91,8 @@ class VerifiedReads:
         self._session = session
         self._light = light
         self._plain = PlainReads(session)
+        self._protocol = -1, 1
+        """A certified height, and the version in force at it."""
 
     @property
     def light(self) -> LightClient:
@@ -232,7 +237,7 @@ class VerifiedReads:
     async def totals(
         self, request: twin_service_pb2.GetTotalsRequest, timeout_seconds: float | None
     ) -> list[Totals]:
-        """Returns the totals of a range, or of each of its hours. Every period is proven."""
+        """Returns the public totals of a range, or of each of its hours. All are proven."""
         keys = covering_keys(
             request.twin_id, request.series, request.from_us, request.to_us, hourly=request.hourly
         )
@@ -252,6 +257,29 @@ class VerifiedReads:
         return periods
 
     periods_or_whole = period_totals  # nodes of every release prove each period
+
+    async def private_series(
+        self, twin_id: str, series: str, timeout_seconds: float | None
+    ) -> PrivateSeries | None:
+        """Returns the record of a series, if it is private. No single node can deny that."""
+        light, (height, version) = self._light, self._protocol
+        if version < _PRIVATE_SERIES_SINCE and height < light.certified_height:
+            height, raw = light.certified_height, None
+            with suppress_codes(Code.ACCESS_DENIED):  # only its absence is hidden from some
+                raw = (await light.state([PROTOCOL_KEY], timeout_seconds))[0][PROTOCOL_KEY]
+            version = Protocol.decode(raw).at(height) if raw else version
+            self._protocol = height, version
+        if version < _PRIVATE_SERIES_SINCE:
+            return None
+        with suppress_codes(Code.ACCESS_DENIED):  # likewise
+            fields = {"twin_id": twin_id, "key": private_leaf_key(series)}
+            answer = await light.ask(proofs.Question("property", fields), timeout_seconds)
+            leaf = answer.claim.leaf
+            return cast(
+                "PrivateSeries | None", leaf and read_leaf(twin_id, leaf.key, leaf.record)[1]
+            )
+        twin = await self.complete_twin(twin_id, timeout_seconds)
+        return next((each for each in twin.private_series if each.name == series), None)
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

@@ -21,6 +21,7 @@ from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
+from twinledger.node.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.node.services import older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
@@ -56,6 +57,7 @@ class LedgerService:
     heads: Heads
     proving: Proving
     readers: ReaderThreads
+    series: SeriesReads | None = None
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
     async def submit(self, request: pb.SubmitRequest, caller: Caller) -> pb.SubmitResponse:
@@ -195,6 +197,8 @@ class LedgerService:
             except LedgerError:
                 is_old = True
         read = partial(self._proven, request, caller, is_old)
+        if self.series and request.HasField("series"):
+            return await self.series.run(caller, read)
         if request.HasField("twin") and request.under_size and not request.with_head:
             height = self.chain.applied_height
             return await self.readers.run_small(caller.sender, request, height, read)
@@ -205,8 +209,14 @@ class LedgerService:
         """Answers one request of a stream."""
         return await self.prove(request, caller)
 
-    def _proven(self, request: pb.ProveRequest, caller: Caller, is_old: bool) -> bytes:
-        response = self.proving.prove(request, caller)
+    def _proven(
+        self,
+        request: pb.ProveRequest,
+        caller: Caller,
+        is_old: bool,
+        files: ReadableFiles | None = None,
+    ) -> bytes:
+        response = self.proving.prove(request, caller, files)
         if is_old:
             response.uncertified_height = self.notifier.height
         return serialized(response)

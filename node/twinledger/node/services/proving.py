@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
@@ -10,6 +10,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.readers import read_each
 from twinledger.node.certifying.heads import Heads
+from twinledger.node.segments.reading.pages import series_page
+from twinledger.node.segments.reading.source import ReadableFiles
 from twinledger.node.services import older_clients
 from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
@@ -59,7 +61,9 @@ class Proving:
     paths: ChangePaths
     _newest_blocks: dict[int, BlockProof] = field(default_factory=dict, init=False)
 
-    def prove(self, request: pb.ProveRequest, caller: Caller) -> pb.ProveResponse:
+    def prove(
+        self, request: pb.ProveRequest, caller: Caller, files: ReadableFiles | None = None
+    ) -> pb.ProveResponse:
         """Returns a bundle, a claim alone, or a claim with a head, if the caller may read it.
 
         Raises:
@@ -70,13 +74,15 @@ class Proving:
             raise LedgerError(Code.BAD_REQUEST, "it names no claim")
         certificate = self._certificate()
         with self.chain.snapshot() as reader, _certified_yet(certificate, reader):
+            if files is not None:  # its own snapshot may be older than the certificate
+                files.visibility = visibility_of(caller, reader)
             if not request.with_head:
-                return self._prove(request, request.under_size, certificate, reader, caller)
+                return self._prove(request, request.under_size, certificate, reader, caller, files)
             head = pb.ProveRequest(head=pb.HeadClaim(), trusted_size=request.trusted_size)
             response = self._prove(head, 0, certificate, reader, caller)
             with suppress(LedgerError):
                 size = certificate.checkpoint.size
-                response.claim = self._prove(request, size, certificate, reader, caller).claim
+                response.MergeFrom(self._prove(request, size, certificate, reader, caller, files))
             return response
 
     def prove_twins(
@@ -123,8 +129,13 @@ class Proving:
         certificate: Certificate,
         reader: ChainReader,
         caller: Caller,
+        files: ReadableFiles | None = None,
     ) -> pb.ProveResponse:
         permitted = self._permitted(under_size, certificate, reader, caller)
+        if files is not None:
+            if request.HasField("page"):
+                return series_page(permitted, files, request)
+            permitted = replace(permitted, source=files)
         kind = request.WhichOneof("claim") or ""
         claim = _claim(permitted, kind, getattr(request, kind), caller)
         if not under_size:

@@ -51,6 +51,7 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.fleets import fleet_rules, load_fleet
 from twinledger.twins.policy import POLICIES
+from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.range_totals import PERIODS_MAX, combined, covering_keys, of_periods
@@ -196,11 +197,15 @@ class TwinService:
             if not visibility.reads_series(visibility.load(twin_id).twin_id, name):
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
+            is_private = state.get(private_series_key(twin_id, name)) is not None
+            if is_private and not request.public_part:
+                raise LedgerError(Code.SERIES_IS_PRIVATE, f"{name} of {twin_id}")
             periods = of_periods(keys, state.get)
             rows = [*map(totals_message, periods if is_list else [combined(periods)])]
             if caller.is_outdated:
                 older_clients.check_totals(twin_id, rows)
-            return serialized(pb.GetTotalsResponse(totals=rows, height=state.applied_height or 0))
+            height = state.applied_height or 0
+        return serialized(pb.GetTotalsResponse(totals=rows, height=height, is_private=is_private))
 
     @rpc(Audience.PER_CALLER, LISTS)
     def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:

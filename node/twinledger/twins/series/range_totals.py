@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import reduce
 from operator import add
-from typing import Final
+from typing import Any, Final
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import Timestamp
@@ -44,6 +44,7 @@ class Totals:
         digest: The hash chain over the samples, if the range is one hour and has any; else empty.
         corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
         revisions: The number of operations that did so.
+        gaps: Of a private series, a `Gap` for each period that these figures may lack.
     """
 
     from_us: int
@@ -58,6 +59,7 @@ class Totals:
     digest: bytes = b""
     corrections: int = 0
     revisions: int = 0
+    gaps: tuple[Any, ...] = ()
 
     @property
     def mean(self) -> float | None:
@@ -66,7 +68,7 @@ class Totals:
 
     def to_json(self) -> object:
         """Returns its JSON form, which also has the mean."""
-        return record_to_json(self, mean=self.mean)
+        return record_to_json(self, without=() if self.gaps else ("gaps",), mean=self.mean)
 
 
 def covering_keys(

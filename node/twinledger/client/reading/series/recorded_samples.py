@@ -14,7 +14,6 @@ from typing import Any
 from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.series.corrected_hours import (
     SeriesHour,
     corrections_of_hours,
@@ -54,7 +53,7 @@ async def read_samples(
 
     Samples and corrections that came after the twin's `last_version` are checked, but left out.
     """
-    from_us, to_us = _bounds(session, start, end)
+    from_us, to_us = bounds(session, start, end)
     numbers = range(max(from_us, 0) // HOUR_US, -(-to_us // HOUR_US))
     if len(numbers) > PAGE_SIZE:  # proving that decades are empty costs more than one read
         twin = await reads.twin(twin_id, None)
@@ -74,20 +73,19 @@ async def read_samples(
 
 
 async def corrections_between(
-    session: Session, reads: Reads, twin_id: str, series: str, start: Time | None, end: Time | None
+    reads: Reads, twin_id: str, series: str, times_us: range
 ) -> list[Correction]:
     """Returns the corrections of a range's samples, each with only its changes in the range."""
-    times_us, corrections = range(*_bounds(session, start, end)), []
+    corrections = []
     await reads.twin(twin_id, None)  # a twin that does not exist has none either
     async for _, correction in read_corrections(reads, twin_id, series, times_us):
         if changes := tuple(each for each in correction.changes if each.time_us in times_us):
             corrections.append(replace(correction, changes=changes))
-    if not corrections:
-        await warn_if_no_series(session, twin_id, series)
     return corrections
 
 
-def _bounds(session: Session, start: Time | None, end: Time | None) -> tuple[int, int]:
+def bounds(session: Session, start: Time | None, end: Time | None) -> tuple[int, int]:
+    """Returns the microseconds of a range whose ends may be open; raises BAD_REQUEST."""
     from_us = 0 if start is None else stated_microseconds(start)
     to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
     if to_us < from_us:

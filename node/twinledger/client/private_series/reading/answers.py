@@ -1,0 +1,114 @@
+"""Adds the private part of a series to what a read has found in public."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.samples import Samples
+from twinledger.inputs.findings import findings
+from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.series.gaps import Gap, merged
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.series.corrections import Correction
+from twinledger.twins.series.range_totals import Totals, combined
+
+_WARNINGS_MAX: Final = 5
+
+
+def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap]) -> None:
+    """Warns of the first few gaps of an answer."""
+    texts = [f"{series} of {twin_id}: {replace(it, is_makers_word=False)}" for it in gaps]
+    if rest := texts[_WARNINGS_MAX:]:
+        texts[_WARNINGS_MAX:] = [f"{series} of {twin_id} has {plural(len(rest), 'more gap')}."]
+    warn(findings("SERIES_HAS_GAPS", texts, twin=twin_id, name=series))
+
+
+def _within(gaps: Iterable[Gap], from_us: int, to_us: int) -> tuple[Gap, ...]:
+    return tuple([each for each in gaps if each.from_us < to_us and from_us < each.to_us])
+
+
+def _whole_hours(times_us: range) -> tuple[int, int]:
+    return hour_of(max(times_us.start, 0)), hour_of(times_us.stop + HOUR_US - 1)
+
+
+def _sum(public: Totals, parts: Iterable[Totals], gaps: tuple[Gap, ...]) -> Totals:
+    whole = public
+    if filled := [each for each in parts if each.count or each.corrections]:
+        whole = combined([public, *filled, Totals(public.from_us, public.to_us)])
+    return replace(whole, first_version=public.first_version, gaps=gaps)
+
+
+class PrivatePart:
+    """One read. Each method raises SERIES_IS_PRIVATE or SERIES_ERASED if it can read nothing."""
+
+    def __init__(
+        self,
+        session: Session,
+        reads: Reads,
+        twin_id: str,
+        record: PrivateSeries,
+        *,
+        height: int | None = None,
+        seconds: float | None = None,
+    ) -> None:
+        self._reads, self._names = reads, (twin_id, record.name)
+        self._pages = SeriesPages(HolderCalls(session, reads, seconds), twin_id, record, height)
+
+    async def add_samples(self, samples: Samples, times_us: range) -> None:
+        """Appends the private samples of a range to its public ones."""
+        async for page in self._pages.read(*_whole_hours(times_us), "samples"):
+            wanted = [each for each in page.samples if each.time_us in times_us]
+            samples.times_us += [each.time_us for each in wanted]
+            samples.values += [each.value for each in wanted]
+        samples.gaps = self._gaps(times_us, has_public=bool(samples))
+
+    async def corrections(self, public: list[Correction], times_us: range) -> list[Correction]:
+        """Returns all corrections of a range by hour, each with only its changes in the range."""
+        every = [*public]
+        async for page in self._pages.read(*_whole_hours(times_us), "totals"):
+            every += [
+                replace(each, changes=changes)
+                for each in page.corrections
+                if (changes := tuple([it for it in each.changes if it.time_us in times_us]))
+            ]
+        self._gaps(times_us, has_public=bool(public))
+        return sorted(every, key=lambda each: hour_of(each.changes[0].time_us))
+
+    async def totals(self, public: Totals) -> Totals:
+        """Returns the totals of the same range as the public ones."""
+        period = public.from_us, public.to_us
+        parts = [page.totals async for page in self._pages.read(*period, "totals")]
+        return _sum(public, parts, self._gaps(range(*period), has_public=bool(public.count)))
+
+    async def by_hour(self, from_us: int, to_us: int) -> Callable[[Totals], Totals]:
+        """Returns a function that does what `totals` does, for any part of a range."""
+        pages, public = self._pages.read(from_us, to_us, "hours"), 0
+        hours = [hour async for page in pages for hour in page.hours]
+        if self._pages.refusal:
+            request = twin_requests.totals(*self._names, from_us, to_us)
+            public = (await self._reads.totals(request, None))[0].count
+        gaps = self._gaps(range(from_us, to_us), has_public=bool(public))
+
+        def completed(row: Totals) -> Totals:
+            period = row.from_us, row.to_us
+            first, end = (bisect_left(hours, it, key=attrgetter("from_us")) for it in period)
+            return _sum(row, hours[first:end], _within(gaps, *period))
+
+        return completed
+
+    def _gaps(self, times_us: range, *, has_public: bool) -> tuple[Gap, ...]:
+        if self._pages.refusal and not has_public:
+            raise self._pages.refusal
+        gaps = _within(merged(self._pages.gaps), times_us.start, times_us.stop)
+        warn_of_gaps(*self._names, gaps)
+        return gaps

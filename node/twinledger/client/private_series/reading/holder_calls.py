@@ -1,0 +1,65 @@
+"""Asks the own member's node, and the other holders' only if that fails or lacks bytes."""
+
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final, TypeVar
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders, Patience
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.private.collections import is_holder
+
+UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
+TOO_LARGE: Final = (Code.PROOF_TOO_LARGE, Code.ANSWER_TOO_LARGE)
+_FINAL: Final = (*UNREADABLE, *TOO_LARGE, Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND)
+"""Refusals for which the own member's node is believed."""
+_NODE_SECONDS: Final = 15.0
+"""A node may wait for a certificate and for a file before it begins to read."""
+
+Answer = TypeVar("Answer")
+
+
+class HolderCalls:
+    """The calls of one read. `seconds` limits each of them, and not the read."""
+
+    def __init__(self, session: Session, reads: Reads, seconds: float | None = None) -> None:
+        self.session, self.reads, self.seconds = session, reads, seconds
+        self._holders = Holders(session, reads)
+        self._failed: set[RemoteNode] = set()
+
+    def is_own(self, node: RemoteNode) -> bool:
+        """Returns whether a node belongs to the caller's member."""
+        return self._holders.is_own(node)
+
+    async def best(
+        self,
+        readers: Iterable[str],
+        call: Callable[[RemoteNode, float], Awaitable[tuple[Answer, int]]],
+    ) -> Answer:
+        """Returns the answer that lacks least. `call` also returns how much its answer lacks."""
+        patience = Patience(self.session, self.seconds)
+        while True:
+            answers, failures = list[tuple[Answer, int]](), list[LedgerError]()
+            for node in await self._nodes([*readers]):
+                try:
+                    answers.append(await call(node, min(patience.seconds, _NODE_SECONDS)))
+                except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                    failures.append(failure := self._holders.failure(node, error))
+                    if failure.code in _FINAL and self.is_own(node):
+                        raise failure from None
+                    self._failed.add(node)
+                if answers and not answers[-1][1]:
+                    break
+            if answers:
+                return min(answers, key=lambda each: each[1])[0]
+            if not await patience.pause(failures):
+                raise failures[0]
+
+    async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
+        own = await self._holders.nodes((), self.seconds)
+        every = [node for group in self.session.nodes.by_address() for node in group]
+        others = [it for it in every if is_holder(readers, self._holders.member(it))]
+        if nodes := dict.fromkeys(own + others):
+            return sorted(nodes, key=self._failed.__contains__)
+        raise LedgerError(Code.SERIES_IS_PRIVATE, "this client knows no node of its readers")

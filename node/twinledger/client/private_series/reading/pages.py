@@ -1,0 +1,158 @@
+"""Reads a period of a private series as claims, page by page, and checks each."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final, cast
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.private_series.reading.holder_calls import (
+    TOO_LARGE,
+    UNREADABLE,
+    HolderCalls,
+)
+from twinledger.client.proofs import Question, answers
+from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.bundle import decode_claim
+from twinledger.proofs.claims import DayProof, SegmentProof, SeriesClaim
+from twinledger.proofs.series.checking import read_series
+from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.proofs.series.result import ProvenSeries
+from twinledger.proofs.series.scope import Scope
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.v1.ledger_service_pb2 import ProveRequest
+
+_PAGE_BYTES_MAX: Final = 1 << 30
+"""All pieces of a page are in memory together."""
+
+
+def require(condition: object, fault: str) -> None:
+    """Raises ANSWER_UNPROVEN unless a condition holds."""
+    if not condition:
+        raise LedgerError(Code.ANSWER_UNPROVEN, fault)
+
+
+async def page_request(
+    calls: HolderCalls, question: Question, min_height: int = 0
+) -> tuple[ProveRequest, Checkpoint | None]:
+    """Returns a request that sees this client's writes, and the head by which it is checked."""
+    request, head = question.to_message(0), None
+    request.page.SetInParent()
+    if isinstance(calls.reads, VerifiedReads):
+        trust = await calls.reads.light.fresh(min_height, calls.seconds)
+        head, request.under_size, request.min_height = trust.head, trust.size, trust.size - 1
+    else:
+        request.settled, request.min_height = True, max(min_height, calls.session.seen.height)
+    return request, head
+
+
+@dataclass(slots=True)
+class SeriesPages:
+    """One read of a private series, without its public samples.
+
+    Attributes:
+        height: The block after which it is read. By default, each page is of the newest.
+        gaps: What the pages so far lack.
+        refusal: The reason why nothing could be read so far, if that is so.
+    """
+
+    calls: HolderCalls
+    twin_id: str
+    record: PrivateSeries
+    height: int | None = None
+    gaps: list[Gap] = field(default_factory=list)
+    refusal: LedgerError | None = None
+    _has_page: bool = False
+
+    async def read(self, from_us: int, to_us: int, detail: str) -> AsyncIterator[ProvenSeries]:
+        """Yields the pages of whole hours, oldest first."""
+        readers = {reader for each in self.record.bindings for reader in each.readers}
+        hours = (to_us - from_us) // HOUR_US
+        while from_us < to_us:
+            scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
+            try:
+                page = await self.calls.best(readers, partial(self._page, scope, []))
+            except LedgerError as error:
+                if error.code in TOO_LARGE and (hours := (scope.to_us - from_us) // HOUR_US // 2):
+                    continue
+                if error.code not in UNREADABLE:
+                    raise
+                kind = GapKind.ERASED if error.code is Code.SERIES_ERASED else GapKind.PRIVATE
+                self.gaps.append(Gap(kind, from_us, scope.to_us))
+                from_us, self.refusal = scope.to_us, None if self._has_page else error
+            else:
+                self.gaps += [each for each in page.gaps if each.kind is not GapKind.PUBLIC]
+                from_us, self.refusal, self._has_page = page.totals.to_us, None, True
+                yield page
+            hours *= 2
+
+    async def _page(
+        self, scope: Scope, earlier: list[SeriesClaim], node: RemoteNode, seconds: float
+    ) -> tuple[ProvenSeries, int]:
+        """Returns a node's page, completed from the `earlier` holders', and how much it lacks."""
+        if earlier:
+            scope = Scope(scope.from_us, earlier[-1].to_us, earlier[-1].detail)
+        claim, head = await self._claim(scope, node, seconds)
+        if earlier and _outline(earlier[-1]) == _outline(claim):
+            claim = _joined(claim, earlier[-1])
+        page = await asyncio.to_thread(read_series, claim, head)
+        require(not page.public, "it has public totals, which were not asked for")
+        earlier.append(claim)
+        is_own = self.calls.is_own(node)
+        gaps = [it for it in page.gaps if it.is_makers_word]
+        doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
+        lacking_us = sum(each.to_us - each.from_us for each in doubted)
+        return page, lacking_us and lacking_us - len(earlier)  # of equals, the later has more
+
+    async def _claim(
+        self, scope: Scope, node: RemoteNode, seconds: float
+    ) -> tuple[SeriesClaim, Checkpoint | None]:
+        fields = {"twin_id": self.twin_id, "series": self.record.name, "without_public": True}
+        question = Question("series", {**fields, **scope._asdict(), "height": self.height})
+        request, head = await page_request(self.calls, question)
+        response = await node.ledger.Prove(request, timeout=seconds)
+        claim = cast("SeriesClaim", decode_claim(response.claim))
+        height = head.height if head and self.height is None else self.height
+        question.fields.update(to_us=None, height=height)
+        is_asked = answers(claim, question) and scope.from_us < claim.to_us <= scope.to_us
+        require(is_asked, f"{node.address} proves something else than was asked")
+        if response.next_file and scope.detail != "samples" and any(it.seal for it in claim.days):
+            # A later piece may correct an hour of which this one has only the sealed totals.
+            return await self._claim(Scope(scope.from_us, claim.to_us, "samples"), node, seconds)
+        request.series.to_us, size = claim.to_us, 0
+        request.series.height = BlockHeader.decode(claim.state.block.header).height
+        files = sum(len(each.segments) for each in claim.days)
+        while response.next_file:
+            require(request.page.first_file < response.next_file < files, "its pieces never end")
+            if (size := size + len(response.claim)) > _PAGE_BYTES_MAX:
+                raise LedgerError(Code.ANSWER_TOO_LARGE, f"{self.record.name} of {self.twin_id}")
+            request.page.first_file = response.next_file
+            response = await node.ledger.Prove(request, timeout=seconds)
+            piece = cast("SeriesClaim", decode_claim(response.claim))
+            if _outline(piece) != _outline(claim):
+                raise LedgerError(Code.OVERLOADED, "a day was sealed or erased while it was read")
+            claim = _joined(claim, piece)
+        return claim, head
+
+
+def _outline(claim: SeriesClaim) -> object:
+    days = [(it.lacks, it.seal, it.excerpt, [s.details for s in it.segments]) for it in claim.days]
+    return claim.to_us, claim.detail, claim.withheld, days
+
+
+def _joined(claim: SeriesClaim, other: SeriesClaim) -> SeriesClaim:
+    """Returns a claim with each segment from the one that shows more. Nothing is checked here."""
+
+    def extent(segment: SegmentProof) -> int:
+        return sum(map(len, segment.excerpt)) + len(segment.refused)
+
+    def day(one: DayProof, second: DayProof) -> DayProof:
+        pairs = zip(second.segments, one.segments, strict=True)
+        return replace(one, segments=tuple([max(pair, key=extent) for pair in pairs]))
+
+    return replace(claim, days=tuple(map(day, claim.days, other.days)))

@@ -1,0 +1,99 @@
+"""Reads a series, whether it is public, private, or was first the one and then the other.
+
+The public part comes first. No series becomes public again, so one that is public afterwards has
+no other part.
+"""
+
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from twinledger.arguments.forms import Time
+from twinledger.client.connection.session import Session
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.best_effort import warn_if_no_series
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
+from twinledger.client.samples import Samples
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.deferred import deferred
+from twinledger.twins.series.corrections import Correction
+from twinledger.twins.series.range_totals import Totals
+from twinledger.v1.twin_service_pb2 import GetTotalsRequest
+
+if TYPE_CHECKING:
+    from twinledger.client.private_series.reading import answers
+    from twinledger.client.reading.series import filled_hours, recorded_samples
+else:
+    answers = deferred("twinledger.client.private_series.reading.answers")
+    filled_hours = deferred("twinledger.client.reading.series.filled_hours")
+    recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesReader:
+    """The reads of one series, which `Twins` describes."""
+
+    session: Session
+    reads: Reads
+    twin_id: str
+    series: str
+
+    async def samples(
+        self, start: Time | None, end: Time | None, as_of: Twin | None = None
+    ) -> Samples:
+        """Returns the samples of a range: the newest, or those at the height of a twin."""
+        query = self.session, self.reads, self.twin_id, self.series, start, end
+        samples = await recorded_samples.read_samples(*query, as_of.version if as_of else INT_MAX)
+        if private := await self._private(
+            warns=not (samples or as_of), height=as_of.height if as_of else None
+        ):
+            times_us = range(*recorded_samples.bounds(self.session, start, end))
+            await private.add_samples(samples, times_us)
+        return samples
+
+    async def corrections(self, start: Time | None, end: Time | None) -> list[Correction]:
+        """Returns the corrections of a range's samples."""
+        times_us = range(*recorded_samples.bounds(self.session, start, end))
+        query = self.reads, self.twin_id, self.series, times_us
+        public = await recorded_samples.corrections_between(*query)
+        private = await self._private(warns=not public)
+        return await private.corrections(public, times_us) if private else public
+
+    async def totals(self, from_us: int, to_us: int, seconds: float | None) -> Totals:
+        """Returns the totals of whole hours."""
+        request = twin_requests.totals(self.twin_id, self.series, from_us, to_us)
+        public = (await self.reads.totals(request, seconds))[0]
+        private = await self._private(warns=not public.count, seconds=seconds)
+        return await private.totals(public) if private else public
+
+    async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals, None]:
+        """Yields the totals of each hour."""
+        completed, query = None, (self.reads, self.twin_id, self.series, from_us, to_us)
+        async for hours in filled_hours.every_hour(*query):
+            if hours[0].from_us == from_us:
+                private = await self._private(warns=not any(each.count for each in hours))
+                completed = await private.by_hour(from_us, to_us) if private else None
+            for hour in map(completed, hours) if completed else hours:
+                yield hour
+
+    async def steps(self, steps: Sequence[GetTotalsRequest]) -> AsyncGenerator[Totals, None]:
+        """Yields the totals of adjacent ranges."""
+        completed = None
+        async for row in filled_hours.every_step(self.reads, steps):
+            if row.from_us == steps[0].from_us:
+                private = await self._private(warns=not row.count)
+                completed = await private.by_hour(row.from_us, steps[-1].to_us) if private else None
+            yield completed(row) if completed else row
+
+    async def _private(
+        self, *, warns: bool, height: int | None = None, seconds: float | None = None
+    ) -> "answers.PrivatePart | None":
+        """Returns the private part. Without one, it `warns` if the series does not exist."""
+        record = await self.reads.private_series(self.twin_id, self.series, seconds)
+        if record and (height is None or record.bindings[0].begun <= height):
+            query = self.session, self.reads, self.twin_id, record
+            return answers.PrivatePart(*query, height=height, seconds=seconds)
+        if warns:
+            await warn_if_no_series(self.session, self.twin_id, self.series)
+        return None
