@@ -219,6 +219,8 @@ class _Connector:
                 detail = f"{node.address} serves {response.chain_id.hex()}"
                 raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
+            is_believed = session.is_own(node.endpoint) or node.endpoint.certificate is None
+            session.note_protocol(response.protocol, is_believed=is_believed)
             if self._light.trust is None:
                 session.limits = Consortium.decode(response.record).limits
             return response

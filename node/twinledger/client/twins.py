@@ -15,6 +15,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Change
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.twin_lists import Listing, whole_twins
@@ -240,6 +241,10 @@ class Twins:
         twin_id: TwinName,
         samples: Mapping[PathName, Pairs],
         *,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         one_by_one: bool = False,
         public: bool = False,
         allow_commands: bool = False,
@@ -252,6 +257,11 @@ class Twins:
         Args:
             twin_id: The twin.
             samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
+            readers: Make the series private, for these, the twin's owner and your member; `all`
+                is every member. A private series stays so without it (docs/private-series.md).
+            keep: How long private samples are kept, such as `30d` or `10y`. Default: for ever.
+            copies: How many holders must have private samples. 0: two, if there are two.
+            ignore_rules: Make a series private although a rule reads it.
             one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
                 of the first edition sees only the latest sample of each transaction.
             public: Record a series even if it has the name of a private property. Samples reach
@@ -265,12 +275,13 @@ class Twins:
                 OLD_SAMPLES_WOULD_COMMAND, all of them.
             LedgerError: a sample is not valid, and nothing was sent.
         """
-        recorder = recording.Recorder(self._session, self._writer, timeout_seconds)
+        privacy = Privacy.of(readers, keep, copies)
+        recorder = recording.Recorder(self._session, self._writer, timeout_seconds, privacy)
         given = samples_by_series(samples)
         ordered = await twin_rules.in_order_for_rules(
             self._session, twin_id, given, timeout_seconds
         )
-        with consenting(public, allow_commands):
+        with consenting(public, allow_commands, ignore_rules):
             return await recorder.record(twin_id, ordered, one_by_one=one_by_one)
 
     async def correct(
@@ -380,6 +391,10 @@ class Twins:
         *,
         max_samples: Annotated[int, Between(1, 10**9)] = 50_000,
         max_age_seconds: Seconds = 10.0,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -387,13 +402,12 @@ class Twins:
         """Returns a context manager that collects samples and records them in the background.
 
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
-        each full hour. It tries each transaction for `timeout_seconds`, and then stops. `public`
-        and `allow_commands` are as in `record`; it hands back only the samples that need them.
+        each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
+        options are as in `record`, but it never begins an erased series again.
         """
         limits = max_samples, max_age_seconds, timeout_seconds
-        return batcher_module.Batcher(
-            self._session, self._writer, *limits, Consent(public, allow_commands)
-        )
+        options = Consent(public, allow_commands, ignore_rules), Privacy.of(readers, keep, copies)
+        return batcher_module.Batcher(self._session, self._writer, *limits, *options)
 
     async def migrate(
         self,

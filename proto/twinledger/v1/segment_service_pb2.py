@@ -24,9 +24,10 @@ _sym_db = _symbol_database.Default()
 
 from twinledger.v1 import content_service_pb2 as twinledger_dot_v1_dot_content__service__pb2
 from twinledger.v1 import private_series_pb2 as twinledger_dot_v1_dot_private__series__pb2
+from twinledger.v1 import write_terms_pb2 as twinledger_dot_v1_dot_write__terms__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\"\xaa\x01\n\rStagedSegment\x12/\n\x07segment\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.CommitSegmentH\x00\x12&\n\x04seal\x18\x02 \x01(\x0b\x32\x16.twinledger.v1.SealDayH\x00\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x15\n\rexpires_at_us\x18\x05 \x01(\x03\x42\x0b\n\toperation\"m\n\x13StageSegmentRequest\x12-\n\x05start\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.StagedSegmentH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x12\x0e\n\x06\x63opies\x18\x03 \x01(\rB\x06\n\x04part\"\'\n\x14StageSegmentResponse\x12\x0f\n\x07holders\x18\x01 \x03(\t\"Y\n\x13ListSegmentsRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x04\x12\x12\n\nmin_height\x18\x04 \x01(\x04\"5\n\x14ListSegmentsResponse\x12\x0f\n\x07\x65ntries\x18\x01 \x03(\x0c\x12\x0c\n\x04seal\x18\x02 \x01(\x04\"w\n\x12ReadSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04seal\x18\x04 \x01(\x08\x12\x12\n\nmin_height\x18\x05 \x01(\x04\x12\x0e\n\x06mirror\x18\x06 \x01(\t\"$\n\x13ReadSegmentResponse\x12\r\n\x05\x63hunk\x18\x01 \x01(\x0c\"Z\n\x16\x43onfirmErasuresRequest\x12\x0e\n\x06mirror\x18\x01 \x01(\t\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0f\n\x07time_us\x18\x03 \x01(\x03\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"*\n\x17\x43onfirmErasuresResponse\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\"U\n\x1aGetCollectionStatusRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0f\n\x07twin_id\x18\x02 \x01(\t\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"K\n\x1bGetCollectionStatusResponse\x12,\n\x07holders\x18\x01 \x03(\x0b\x32\x1b.twinledger.v1.HolderAnswer2\xee\x03\n\x0eSegmentService\x12[\n\x0cStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x01\x30\x01\x12W\n\x0cListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n\x0bReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12`\n\x0f\x43onfirmErasures\x12%.twinledger.v1.ConfirmErasuresRequest\x1a&.twinledger.v1.ConfirmErasuresResponse\x12l\n\x13GetCollectionStatus\x12).twinledger.v1.GetCollectionStatusRequest\x1a*.twinledger.v1.GetCollectionStatusResponseBCB\x13SegmentServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\x1a\x1ftwinledger/v1/write_terms.proto\"\xaa\x01\n\rStagedSegment\x12/\n\x07segment\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.CommitSegmentH\x00\x12&\n\x04seal\x18\x02 \x01(\x0b\x32\x16.twinledger.v1.SealDayH\x00\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x15\n\rexpires_at_us\x18\x05 \x01(\x03\x42\x0b\n\toperation\"m\n\x13StageSegmentRequest\x12-\n\x05start\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.StagedSegmentH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x12\x0e\n\x06\x63opies\x18\x03 \x01(\rB\x06\n\x04part\"\'\n\x14StageSegmentResponse\x12\x0f\n\x07holders\x18\x01 \x03(\t\"Y\n\x13ListSegmentsRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x04\x12\x12\n\nmin_height\x18\x04 \x01(\x04\"5\n\x14ListSegmentsResponse\x12\x0f\n\x07\x65ntries\x18\x01 \x03(\x0c\x12\x0c\n\x04seal\x18\x02 \x01(\x04\"w\n\x12ReadSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04seal\x18\x04 \x01(\x08\x12\x12\n\nmin_height\x18\x05 \x01(\x04\x12\x0e\n\x06mirror\x18\x06 \x01(\t\"$\n\x13ReadSegmentResponse\x12\r\n\x05\x63hunk\x18\x01 \x01(\x0c\"Z\n\x16\x43onfirmErasuresRequest\x12\x0e\n\x06mirror\x18\x01 \x01(\t\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0f\n\x07time_us\x18\x03 \x01(\x03\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"*\n\x17\x43onfirmErasuresResponse\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\"U\n\x1aGetCollectionStatusRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0f\n\x07twin_id\x18\x02 \x01(\t\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"K\n\x1bGetCollectionStatusResponse\x12,\n\x07holders\x18\x01 \x03(\x0b\x32\x1b.twinledger.v1.HolderAnswer2\xa9\x05\n\x0eSegmentService\x12Z\n\rGetWriteTerms\x12#.twinledger.v1.GetWriteTermsRequest\x1a$.twinledger.v1.GetWriteTermsResponse\x12]\n\x0e\x46indBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12[\n\x0cStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x01\x30\x01\x12W\n\x0cListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n\x0bReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12`\n\x0f\x43onfirmErasures\x12%.twinledger.v1.ConfirmErasuresRequest\x1a&.twinledger.v1.ConfirmErasuresResponse\x12l\n\x13GetCollectionStatus\x12).twinledger.v1.GetCollectionStatusRequest\x1a*.twinledger.v1.GetCollectionStatusResponseBCB\x13SegmentServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,28 +35,28 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.segment_servi
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\023SegmentServiceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_STAGEDSEGMENT']._serialized_start=128
-  _globals['_STAGEDSEGMENT']._serialized_end=298
-  _globals['_STAGESEGMENTREQUEST']._serialized_start=300
-  _globals['_STAGESEGMENTREQUEST']._serialized_end=409
-  _globals['_STAGESEGMENTRESPONSE']._serialized_start=411
-  _globals['_STAGESEGMENTRESPONSE']._serialized_end=450
-  _globals['_LISTSEGMENTSREQUEST']._serialized_start=452
-  _globals['_LISTSEGMENTSREQUEST']._serialized_end=541
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=543
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=596
-  _globals['_READSEGMENTREQUEST']._serialized_start=598
-  _globals['_READSEGMENTREQUEST']._serialized_end=717
-  _globals['_READSEGMENTRESPONSE']._serialized_start=719
-  _globals['_READSEGMENTRESPONSE']._serialized_end=755
-  _globals['_CONFIRMERASURESREQUEST']._serialized_start=757
-  _globals['_CONFIRMERASURESREQUEST']._serialized_end=847
-  _globals['_CONFIRMERASURESRESPONSE']._serialized_start=849
-  _globals['_CONFIRMERASURESRESPONSE']._serialized_end=891
-  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_start=893
-  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_end=978
-  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_start=980
-  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_end=1055
-  _globals['_SEGMENTSERVICE']._serialized_start=1058
-  _globals['_SEGMENTSERVICE']._serialized_end=1552
+  _globals['_STAGEDSEGMENT']._serialized_start=161
+  _globals['_STAGEDSEGMENT']._serialized_end=331
+  _globals['_STAGESEGMENTREQUEST']._serialized_start=333
+  _globals['_STAGESEGMENTREQUEST']._serialized_end=442
+  _globals['_STAGESEGMENTRESPONSE']._serialized_start=444
+  _globals['_STAGESEGMENTRESPONSE']._serialized_end=483
+  _globals['_LISTSEGMENTSREQUEST']._serialized_start=485
+  _globals['_LISTSEGMENTSREQUEST']._serialized_end=574
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=576
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=629
+  _globals['_READSEGMENTREQUEST']._serialized_start=631
+  _globals['_READSEGMENTREQUEST']._serialized_end=750
+  _globals['_READSEGMENTRESPONSE']._serialized_start=752
+  _globals['_READSEGMENTRESPONSE']._serialized_end=788
+  _globals['_CONFIRMERASURESREQUEST']._serialized_start=790
+  _globals['_CONFIRMERASURESREQUEST']._serialized_end=880
+  _globals['_CONFIRMERASURESRESPONSE']._serialized_start=882
+  _globals['_CONFIRMERASURESRESPONSE']._serialized_end=924
+  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_start=926
+  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_end=1011
+  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_start=1013
+  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_end=1088
+  _globals['_SEGMENTSERVICE']._serialized_start=1091
+  _globals['_SEGMENTSERVICE']._serialized_end=1772
 # @@protoc_insertion_point(module_scope)

@@ -4,6 +4,7 @@ import grpc
 import warnings
 
 from twinledger.v1 import segment_service_pb2 as twinledger_dot_v1_dot_segment__service__pb2
+from twinledger.v1 import write_terms_pb2 as twinledger_dot_v1_dot_write__terms__pb2
 
 GRPC_GENERATED_VERSION = '1.71.2'
 GRPC_VERSION = grpc.__version__
@@ -36,6 +37,16 @@ class SegmentServiceStub(object):
         Args:
             channel: A grpc.Channel.
         """
+        self.GetWriteTerms = channel.unary_unary(
+                '/twinledger.v1.SegmentService/GetWriteTerms',
+                request_serializer=twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsResponse.FromString,
+                _registered_method=True)
+        self.FindBlindRules = channel.unary_unary(
+                '/twinledger.v1.SegmentService/FindBlindRules',
+                request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
+                _registered_method=True)
         self.StageSegment = channel.stream_stream(
                 '/twinledger.v1.SegmentService/StageSegment',
                 request_serializer=twinledger_dot_v1_dot_segment__service__pb2.StageSegmentRequest.SerializeToString,
@@ -67,6 +78,20 @@ class SegmentServiceServicer(object):
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
+
+    def GetWriteTerms(self, request, context):
+        """The bindings, rights and models of series, also for a writer that may not read them.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindBlindRules(self, request, context):
+        """The rules that would read a private series after some operations.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
 
     def StageSegment(self, request_iterator, context):
         """Stores a segment or a seal at this node and another holder, before its transaction is sent. The
@@ -107,6 +132,16 @@ class SegmentServiceServicer(object):
 
 def add_SegmentServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
+            'GetWriteTerms': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetWriteTerms,
+                    request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsResponse.SerializeToString,
+            ),
+            'FindBlindRules': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindBlindRules,
+                    request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.SerializeToString,
+            ),
             'StageSegment': grpc.stream_stream_rpc_method_handler(
                     servicer.StageSegment,
                     request_deserializer=twinledger_dot_v1_dot_segment__service__pb2.StageSegmentRequest.FromString,
@@ -144,6 +179,60 @@ class SegmentService(object):
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
+
+    @staticmethod
+    def GetWriteTerms(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/GetWriteTerms',
+            twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsRequest.SerializeToString,
+            twinledger_dot_v1_dot_write__terms__pb2.GetWriteTermsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindBlindRules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/FindBlindRules',
+            twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
+            twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
 
     @staticmethod
     def StageSegment(request_iterator,

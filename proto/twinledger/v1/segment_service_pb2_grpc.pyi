@@ -8,6 +8,7 @@ import collections.abc
 import grpc
 import grpc.aio
 import twinledger.v1.segment_service_pb2
+import twinledger.v1.write_terms_pb2
 import typing
 
 _T = typing.TypeVar("_T")
@@ -23,6 +24,18 @@ class SegmentServiceStub:
     """
 
     def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
+    GetWriteTerms: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
+        twinledger.v1.write_terms_pb2.GetWriteTermsResponse,
+    ]
+    """The bindings, rights and models of series, also for a writer that may not read them."""
+
+    FindBlindRules: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
+        twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
+    ]
+    """The rules that would read a private series after some operations."""
+
     StageSegment: grpc.StreamStreamMultiCallable[
         twinledger.v1.segment_service_pb2.StageSegmentRequest,
         twinledger.v1.segment_service_pb2.StageSegmentResponse,
@@ -60,6 +73,18 @@ class SegmentServiceAsyncStub:
     the ledger. All of it needs protocol 3.
     """
 
+    GetWriteTerms: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
+        twinledger.v1.write_terms_pb2.GetWriteTermsResponse,
+    ]
+    """The bindings, rights and models of series, also for a writer that may not read them."""
+
+    FindBlindRules: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
+        twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
+    ]
+    """The rules that would read a private series after some operations."""
+
     StageSegment: grpc.aio.StreamStreamMultiCallable[
         twinledger.v1.segment_service_pb2.StageSegmentRequest,
         twinledger.v1.segment_service_pb2.StageSegmentResponse,
@@ -96,6 +121,22 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
+
+    @abc.abstractmethod
+    def GetWriteTerms(
+        self,
+        request: twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.write_terms_pb2.GetWriteTermsResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.GetWriteTermsResponse]]:
+        """The bindings, rights and models of series, also for a writer that may not read them."""
+
+    @abc.abstractmethod
+    def FindBlindRules(
+        self,
+        request: twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindBlindRulesResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindBlindRulesResponse]]:
+        """The rules that would read a private series after some operations."""
 
     @abc.abstractmethod
     def StageSegment(

@@ -53,6 +53,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.consequences.rule_rights import RuleRights
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.predictions import InputSamples, Predictions
+from twinledger.client.private_series.privacy import Keep
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -323,6 +324,10 @@ class SyncTwins:
         twin_id: TwinName,
         samples: Mapping[PathName, Pairs],
         *,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         one_by_one: bool = False,
         public: bool = False,
         allow_commands: bool = False,
@@ -336,6 +341,10 @@ class SyncTwins:
             self._async.record(
                 twin_id,
                 samples,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
                 one_by_one=one_by_one,
                 public=public,
                 allow_commands=allow_commands,
@@ -464,6 +473,10 @@ class SyncTwins:
         *,
         max_samples: Annotated[int, Between(1, 10**9)] = 50000,
         max_age_seconds: Seconds = 10.0,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -476,6 +489,10 @@ class SyncTwins:
             self._async.batcher(
                 max_samples=max_samples,
                 max_age_seconds=max_age_seconds,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
                 public=public,
                 allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
@@ -1279,6 +1296,10 @@ class SyncTypedTwins:
         self,
         twin_id: TwinName,
         *series: TypedSamples,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         one_by_one: bool = False,
         public: bool = False,
         allow_commands: bool = False,
@@ -1292,6 +1313,10 @@ class SyncTypedTwins:
             self._async.record(
                 twin_id,
                 *series,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
                 one_by_one=one_by_one,
                 public=public,
                 allow_commands=allow_commands,

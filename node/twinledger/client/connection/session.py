@@ -4,6 +4,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from time import monotonic
 from typing import Final, TypeVar
 
 from twinledger.client.connection.all_members import confirmed_height
@@ -13,6 +14,7 @@ from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.public_paths import PublicPaths
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
@@ -25,6 +27,7 @@ Answer = TypeVar("Answer")
 TIMEOUT_SECONDS: Final = 30.0
 """The default timeout of a call."""
 
+_PROTOCOL_SECONDS: Final = 60.0
 _CATCH_UP_POLL_SECONDS: Final = 0.02
 _CATCH_UP_SECONDS: Final = 2.0
 """How long a node has to reach the height that this client has seen, before another is asked."""
@@ -106,6 +109,8 @@ class Session:
         streams: The streams that its concurrent submissions share.
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
+        has_protocol_3: Whether a node has said that the members agreed on it.
+        spared: Until when a node is asked last about private series, by the monotonic clock.
     """
 
     nodes: Nodes
@@ -121,6 +126,20 @@ class Session:
     tasks: set[asyncio.Task[None]] = field(default_factory=set)
     """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
+    has_protocol_3: bool = False
+    spared: dict[Endpoint, float] = field(default_factory=dict)
+    _protocol_known_until: float = 0.0
+
+    @property
+    def lacks_protocol_3(self) -> bool:
+        """Whether it is known without a question that no series is private."""
+        return not self.has_protocol_3 and monotonic() < self._protocol_known_until
+
+    def note_protocol(self, record: bytes, *, is_believed: bool) -> None:
+        """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
+        self.has_protocol_3 |= bool(record) and Protocol.decode(record).version >= 3  # noqa: PLR2004
+        if is_believed:
+            self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
 
     def is_own(self, endpoint: Endpoint) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""

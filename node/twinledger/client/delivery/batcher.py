@@ -21,6 +21,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.delivery.recording import Recorder, Unrecorded
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.privacy import AS_BOUND, Privacy
 from twinledger.client.samples import Pairs, Samples, checked_samples, sample_of, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
@@ -57,11 +58,12 @@ class Batcher:
         max_age_seconds: float,
         timeout_seconds: float | None,
         consent: Consent = NO_CONSENT,
+        privacy: Privacy = AS_BOUND,
     ) -> None:
         self._consent, self._time = consent, session.time
         self._begun_us = 0
         """When the first sample of the buffer was added, by the ledger's time."""
-        self._recorder = Recorder(session, writer, timeout_seconds)
+        self._recorder = Recorder(session, writer, timeout_seconds, privacy)
         self._skipped_us = session.time.skipped_us
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds
@@ -77,7 +79,7 @@ class Batcher:
         self._stopped: LedgerError | None = None
         self._full_since: float | None = None
         self._slowed_seconds, self._slowed_seconds_max = 0.0, _SLOWED_SECONDS
-        self._may_advise = _LONG_WAIT_SECONDS < max_age_seconds < math.inf
+        self._may_advise = _LONG_WAIT_SECONDS < max_age_seconds < math.inf and not privacy.is_asked
 
     @property
     def waiting(self) -> int:
@@ -239,11 +241,13 @@ class Batcher:
                         await self._wake_sender.wait()
             if not self._has_room():
                 self._note_full()
-            self._recorder.enqueue(self._buffer)
+            taken, old_before_us = self._buffer, self._begun_us - OLD_US
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf
             self._checked_series.clear()
             self._wake_callers.set()
-            await self._recorder.hold_back_history(self._begun_us - OLD_US)
+            self._recorder.enqueue(await self._recorder.route(taken))
+            del taken
+            await self._recorder.hold_back_history(old_before_us)
             await self._recorder.send_around_rejections()
             self._settled = self._taken
             self._wake_callers.set()

@@ -5,23 +5,31 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain, repeat
+from typing import TYPE_CHECKING
 
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.courier import Courier
 from twinledger.client.delivery.journal import Ending, commit
 from twinledger.client.delivery.loads import (
     Batch,
     Change,
     Load,
+    Run,
     joined,
     operations_of,
     pack,
+    packed,
+    stretches,
     times_of,
 )
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
+from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.privacy import AS_BOUND, Privacy
+from twinledger.client.private_series.trusted import has_private_series
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import (
     Samples,
@@ -35,9 +43,17 @@ from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransac
 from twinledger.client.wire import PropertyValue, to_message
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger import names
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.values import from_wire
+
+if TYPE_CHECKING:
+    from twinledger.client.private_series import committing, courier, write_terms
+else:
+    committing = deferred("twinledger.client.private_series.committing")
+    courier = deferred("twinledger.client.private_series.courier")
+    write_terms = deferred("twinledger.client.private_series.write_terms")
 
 
 @frozen
@@ -90,8 +106,18 @@ class RecordingError(LedgerError):
 class Recorder(Courier):
     """A queue of samples for one task to send. It is its own journal, in memory."""
 
-    def __init__(self, session: Session, writer: Writer, timeout_seconds: float | None) -> None:
+    def __init__(
+        self,
+        session: Session,
+        writer: Writer,
+        timeout_seconds: float | None,
+        privacy: Privacy = AS_BOUND,
+    ) -> None:
         super().__init__(timeout_seconds)
+        self._privacy = privacy
+        self._private: courier.PrivateCourier | None = None
+        """Has the private samples, which are sent after the queue."""
+        self._unrouted: Mapping[str, Mapping[str, Samples]] = {}
         self._session = session
         self._writer = writer
         self._queue = deque[Load]()
@@ -122,8 +148,72 @@ class Recorder(Courier):
             self.check_names(twin_id, series)
             self.check_samples(series, max(each.times_us, default=0), each.values)
 
+    def _private_courier(self) -> "courier.PrivateCourier":
+        is_call = self._receipts is not None
+        self._private = self._private or courier.PrivateCourier(
+            self._writer,
+            self._privacy,
+            self._timeout_seconds,
+            seen_height=None if is_call else 0,
+            is_strict=is_call,
+        )
+        return self._private
+
+    async def route(
+        self, samples: Mapping[str, Mapping[str, Samples]]
+    ) -> Mapping[str, Mapping[str, Samples]]:
+        """Keeps those of some checked samples that are private, and returns the others."""
+        self._unrouted = samples
+        if not (self._privacy.is_asked or await has_private_series(self._session)):
+            self._unrouted = {}
+            return samples
+        private = self._private_courier()
+        names, runs = await private.public_among(samples), _runs(samples)
+        public: dict[str, dict[str, Samples]] = {}
+        for each in (it for it in runs if it[:2] in names) if names else ():
+            public.setdefault(each.twin_id, {})[each.series] = each.samples
+        self._unrouted = public
+        private.runs = [it for it in runs if it[:2] not in names] if names else runs
+        await private.check()
+        self._unrouted = {}
+        return public
+
+    async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
+        """Moves the series that have just turned private out of the whole queue."""
+        if rejection.code is Code.SERIES_IS_PRIVATE:
+            self._session.has_protocol_3 = True
+            runs, limits = joined(chain(*self._queue)), self._session.limits
+            if names := await write_terms.private_among(self._session, runs, self._timeout_seconds):
+                private = self._private_courier()
+                private.runs += [runs.pop(each) for each in sorted(names)]
+                self._queue.clear()
+                self._queue += [[], *packed(stretches(runs.values(), limits), limits)]
+                await private.reread()
+                await private.check()
+                return []
+        return await super()._after_rejection(load, rejection)
+
+    async def _deliver_all(self) -> None:
+        await self._deliver(self._queue)
+        if self._private:
+            await self._private.deliver(self._send_private)
+            self._take_refused(self._private)
+
+    def _take_refused(self, private: "courier.PrivateCourier") -> None:
+        self._rejected += [Unrecorded(*run[:3], error) for run, error in private.refused]
+        private.refused.clear()
+
+    async def _send_private(
+        self, _runs: object, plan: WritePlan, lifetimes: Iterator[float]
+    ) -> None:
+        writer, seconds = self._writer, self._timeout_seconds
+        submit = partial(committing.submit_surely, writer, seconds)
+        receipt = await commit(writer, plan, self, submit, seconds, lifetimes)
+        if self._receipts is not None:
+            self._receipts.append(receipt)
+
     def enqueue(self, samples: Mapping[str, Mapping[str, Samples]]) -> None:
-        """Queues checked samples, by twin and series."""
+        """Queues public samples, by twin and series."""
         for load in pack(samples, self._session.limits):
             self._queue.append(load)
             self._built[id(load)] = load, operations_of(load)
@@ -142,6 +232,15 @@ class Recorder(Courier):
         """Checks and sends one twin's samples. Raises RecordingError if a transaction fails."""
         self.check(twin_id, samples)
         self._receipts = []
+        try:
+            given, samples = samples, (await self.route({twin_id: samples})).get(twin_id, {})
+        except LedgerError as error:
+            raise self.give_up(error) from error
+        for series in (each for each in given if given[each] and each not in samples):
+            refuse_if_asking("it would hold samples of a private series")
+            warn(
+                filter(None, [time_warning((twin_id, SERIES + series), given[series].times_us, ())])
+            )
         for part in readings(samples) if one_by_one else [samples]:
             self.enqueue({twin_id: part})
         first = {series for _, series in times_of(self._queue[0])} if self._queue else set()
@@ -157,7 +256,7 @@ class Recorder(Courier):
             await ask(self._writer, operations_of(self._queue[0]), ())
         await self._warn()
         try:
-            await self._deliver(self._queue)
+            await self._deliver_all()
         except LedgerError as error:
             raise self.give_up(error) from error
         return self._receipts
@@ -194,7 +293,7 @@ class Recorder(Courier):
         """Sends the queue, and keeps what is rejected for `rejections`. Raises any other error."""
         self._divider.begin_flush()
         await self._warn()
-        await self._deliver(self._queue)
+        await self._deliver_all()
         self._built.clear()  # of loads that were divided unplanned
 
     async def _send(
@@ -242,8 +341,15 @@ class Recorder(Courier):
         if transaction is not None:
             if not isinstance(reason, OutcomeUnknown):
                 reason = OutcomeUnknown(transaction, reason.summary.removesuffix("."))
-            uncertain = _unrecorded(self._queue.popleft(), reason)
-        unsent = _unrecorded(chain(*self._queue), reason)
+            if self._private and not self._queue:
+                uncertain = _unrecorded(self._private.parcels.popleft().runs, reason)
+            else:
+                uncertain = _unrecorded(self._queue.popleft(), reason)
+        runs, self._unrouted = _runs(self._unrouted), {}
+        if self._private:
+            self._take_refused(self._private)
+            runs += self._private.left()
+        unsent = _unrecorded([*chain(*self._queue), *runs], reason)
         error = RecordingError(reason, [*self._rejected, *unsent, *more], uncertain, transaction)
         self._writer.planner.forget(operations_of(chain(*self._queue)))
         self._queue.clear()
@@ -269,5 +375,14 @@ def readings(samples: Mapping[str, Samples]) -> Iterator[dict[str, Samples]]:
         yield reading
 
 
-def _unrecorded(load: Iterable[Batch | Change], error: LedgerError) -> list[Unrecorded]:
+def _runs(samples: Mapping[str, Mapping[str, Samples]]) -> list[Run]:
+    return [
+        Run(twin_id, series, each, ())
+        for twin_id, own in samples.items()
+        for series, each in own.items()
+        if each.times_us
+    ]
+
+
+def _unrecorded(load: Iterable[Run | Batch | Change], error: LedgerError) -> list[Unrecorded]:
     return [Unrecorded(*series, run.samples, error) for series, run in joined(load).items()]

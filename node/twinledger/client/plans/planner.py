@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from twinledger.client.plans import doubts, labels
     from twinledger.client.plans import forms as forms_module
     from twinledger.client.plans import time_checks as time_checks_module
+    from twinledger.client.plans.consequences import blind_rules
     from twinledger.client.plans.consequences import lookout as lookout_module
     from twinledger.client.plans.rehearsing import history_guard
 else:
@@ -43,11 +44,13 @@ else:
     time_checks_module = deferred("twinledger.client.plans.time_checks")
     lookout_module = deferred("twinledger.client.plans.consequences.lookout")
     history_guard = deferred("twinledger.client.plans.rehearsing.history_guard")
+    blind_rules = deferred("twinledger.client.plans.consequences.blind_rules")
     labels = deferred("twinledger.client.plans.labels")
     doubts = deferred("twinledger.client.plans.doubts")
 
 THOROUGH_WRITES: Final = 16
 _THOROUGH_EVERY_SECONDS: Final = 30.0
+_BLINDING: Final = frozenset({"bind_series", "set_private_model", "accept_rule"})
 
 
 class Planner:
@@ -134,12 +137,21 @@ class Planner:
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
                     plan = stopped(plan, error)
+                plan = await self.with_blind_rules(plan, seconds)
         except BaseException:
             self.forget(meant)
             raise
         if dry_run:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
+
+    async def with_blind_rules(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+        """Stops a plan after which a rule would read a private series, unless that is confirmed."""
+        if _BLINDING.isdisjoint([each.WhichOneof("kind") for each in plan.operations]):
+            return plan
+        findings, error = await blind_rules.examine(self._session, plan.operations, seconds)
+        plan = replace(plan, findings=(*plan.findings, *findings))
+        return stopped(plan, error) if error else plan
 
     async def screened(self, plan: WritePlan, seconds: float | None) -> WritePlan:
         """Stops a plan with a plain value for a private path. Sending finds that in any case."""

@@ -234,7 +234,7 @@ class Writer:
             rejection.detail += f". No other form can be written: {reason.message}"
             raise rejection from None
         if amended.operations == plan.operations or not (
-            dry_run or await self._is_sure(rejection.receipt, seconds)
+            dry_run or await self.is_sure(rejection.receipt, seconds)
         ):
             raise rejection
         return amended
@@ -246,7 +246,7 @@ class Writer:
             lock, self.session.seconds(seconds), LedgerError(Code.VERSION_MISMATCH, late)
         )
 
-    async def _is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
+    async def is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
         """Returns whether a rejected transaction has really had no effect, and never will."""
         request = GetTransactionRequest(transaction_id=receipt.transaction_id)
 

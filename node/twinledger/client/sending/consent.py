@@ -18,10 +18,12 @@ class Consent(NamedTuple):
     Attributes:
         public: Its plain values are meant for every member, also where a path is or was private.
         allow_commands: Its old samples may make rules send commands and set desired values.
+        ignore_rules: A series may be private although a rule reads it.
     """
 
     public: bool = False
     allow_commands: bool = False
+    ignore_rules: bool = False
 
 
 NO_CONSENT: Final = Consent()
@@ -30,9 +32,12 @@ _UNCHANGED: Final = nullcontext()
 current_consent: Final = _consent.get
 
 
-def consenting(public: bool = False, allow_commands: bool = False) -> AbstractContextManager[None]:
+def consenting(
+    public: bool = False, allow_commands: bool = False, ignore_rules: bool = False
+) -> AbstractContextManager[None]:
     """Adds to the consent of the current call, for a block and the tasks that it starts."""
-    return _added(Consent(public, allow_commands)) if public or allow_commands else _UNCHANGED
+    is_more = public or allow_commands or ignore_rules
+    return _added(Consent(public, allow_commands, ignore_rules)) if is_more else _UNCHANGED
 
 
 @contextmanager

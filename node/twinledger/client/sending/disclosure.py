@@ -8,6 +8,9 @@ If the transaction is declared public, only a path that is still private counts.
 
 The own member's node is asked, since another could deny that a path is private. Only if that one
 does not answer is the recipient's word taken.
+
+Under protocol 3 a series can turn private at any time. So samples need a further question each time
+(``private_series.write_terms``), also if they are declared public.
 """
 
 import asyncio
@@ -15,7 +18,7 @@ import logging
 import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
 from twinledger.client.connection.failures import (
@@ -31,6 +34,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.transactions import SignedTransaction, read_body
 from twinledger.ledger import names
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
@@ -46,6 +50,12 @@ from twinledger.twins.operations.exposure import (
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, value_pb2
 
+if TYPE_CHECKING:
+    from twinledger.client.private_series import trusted, write_terms
+else:
+    trusted = deferred("twinledger.client.private_series.trusted")
+    write_terms = deferred("twinledger.client.private_series.write_terms")
+
 TwinPath: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section, or with `SERIES`."""
 SERIES: Final = "telemetry/"
@@ -56,6 +66,9 @@ _CARRYING_FIELDS: Final = frozenset(
     if field.message_type in {each.DESCRIPTOR for each in CARRIERS}
 )
 _SAMPLE_FIELDS: Final = ("record", "correct_samples", "recount_samples")
+_REBINDING: Final = frozenset(
+    {"bind_series", "set_private_model", "create_twin", "migrate_twin", "transfer_twin"}
+)
 _PATHS_AT_ONCE: Final = 128
 """The most paths in one question."""
 _PATH_BYTES: Final = 2 << 10
@@ -84,18 +97,23 @@ class PlainValues:
             are left out: the author means to make them public.
         put: One of them that the transaction itself makes private, if any.
         deleted: The twins of which it deletes a property, which may then turn private.
-        is_public: Whether it is declared public. Its series are left out then.
+        is_public: Whether it is declared public. Its series are not among `paths` then.
+        series: The twins and series that get samples, each with the first such operation.
+        rebinds: Whether it has an operation that can make a series private.
     """
 
-    __slots__ = ("deleted", "is_public", "paths", "put")
+    __slots__ = ("deleted", "is_public", "paths", "put", "rebinds", "series")
 
     def __init__(self, operations: Iterable[Operation], *, is_public: bool = False) -> None:
         self.is_public: bool = is_public
         self.paths: dict[TwinPath, int] = {}
         self.deleted: list[str] = []
+        self.series: dict[tuple[str, str], int] = {}
+        self.rebinds: bool = False
         puts, erased = list[TwinPath](), set[TwinPath]()
         for index, operation in enumerate(operations):
             kind = operation.WhichOneof("kind")
+            self.rebinds |= kind in _REBINDING
             if kind in _CARRYING_FIELDS:
                 message = getattr(operation, kind)
                 for change in message.changes[:]:
@@ -103,18 +121,24 @@ class PlainValues:
                         self.deleted.append(message.twin_id)
                     elif (path := (message.twin_id, path_of(change))) not in erased:
                         self.paths.setdefault(path, index)
-            elif kind in _SAMPLE_FIELDS and not is_public:
-                series = _series_with_values(operation)
-                self.paths.update({it: index for it in series if it not in self.paths})
+            elif kind == "record" or (kind in _SAMPLE_FIELDS and not is_public):
+                self._note_samples(index, operation)
             elif kind == "ask_approval":  # no erasure frees a path for it
                 asked = operation.ask_approval.operations
                 waiting = [PlainValues([each], is_public=is_public) for each in asked]
                 self.paths = {it: index for each in waiting for it in each.paths} | self.paths
+                self.series = {it: index for each in waiting for it in each.series} | self.series
             elif kind == "put_content":
                 puts.append((operation.put_content.twin_id, operation.put_content.path))
             elif kind == "erase_content":
                 erased.add((operation.erase_content.twin_id, operation.erase_content.path))
         self.put: TwinPath | None = self._first_meeting(PutPaths(puts)) if puts else None
+
+    def _note_samples(self, index: int, operation: Operation) -> None:
+        for twin_id, path in _series_with_values(operation):
+            self.series.setdefault((twin_id, path.removeprefix(SERIES)), index)
+            if not self.is_public:
+                self.paths.setdefault((twin_id, path), index)
 
     def _first_meeting(self, puts: PutPaths) -> TwinPath | None:
         for twin_id, path in self.paths:
@@ -146,6 +170,8 @@ class Disclosure:
         values = PlainValues.of(transaction)
         for twin_id in values.deleted:
             self._public.forget(twin_id)
+        if values.series and not self._session.lacks_protocol_3:
+            return False
         return values.put is None and self._public.has_all(values.paths)
 
     async def allowed(
@@ -160,7 +186,13 @@ class Disclosure:
         paths = [path for each in every for path in each.paths]
         private = await self._private(node, paths, seconds)
         self._public.add(path for path in paths if path not in private)
-        return [each.put is None and private.isdisjoint(each.paths) for each in every]
+        series = await self._private_series({it for each in every for it in each.series}, seconds)
+        return [
+            not (each.put or self._own_if_rebinding(each))
+            and private.isdisjoint(each.paths)
+            and series.isdisjoint(each.series)
+            for each in every
+        ]
 
     async def recipient(
         self, node: RemoteNode, transaction: SignedTransaction, seconds: float
@@ -180,7 +212,7 @@ class Disclosure:
             raise
         if refusal is None:
             self._public.add(() if values.is_public else values.paths)
-            return node
+            return self._own_if_rebinding(values) or node
         if own := self._own_node():
             return own
         if await _is_ordered(node, transaction, deadline):  # before its path turned private
@@ -198,7 +230,7 @@ class Disclosure:
         values = PlainValues(operations, is_public=current_consent().public)
         refusal = await self._refusal(node, values, seconds)
         if refusal is None:
-            return node
+            return self._own_if_rebinding(values) or node
         if own := self._own_node():
             return own
         raise KeptOut.of(refusal, bytes(32))
@@ -248,6 +280,24 @@ class Disclosure:
                 if path.startswith(SERIES):
                     subject += f": it has the name of a private property. {HOW_TO_PUBLISH}"
                 return kept_out(Code.PROPERTY_IS_PRIVATE, operation, subject)
+        for twin_id, name in sorted(await self._private_series(values.series, seconds)):
+            subject = f"{name} of {twin_id} was not sent"
+            return kept_out(Code.SERIES_IS_PRIVATE, values.series[twin_id, name], subject)
+        return None
+
+    async def _private_series(
+        self, series: Collection[tuple[str, str]], seconds: float
+    ) -> set[tuple[str, str]]:
+        if not (series and await trusted.has_private_series(self._session)):
+            return set()
+        return await write_terms.private_among(self._session, series, seconds)
+
+    def _own_if_rebinding(self, values: PlainValues) -> RemoteNode | None:
+        """Returns the own node for samples that their own transaction may make private."""
+        if values.rebinds and values.series and self._session.has_protocol_3:
+            own = self._own_node()
+            if own and self._session.spared.get(own.endpoint, 0.0) <= time.monotonic():
+                return own
         return None
 
     async def _private(

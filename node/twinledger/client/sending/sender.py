@@ -58,6 +58,11 @@ class Sender:
         self._signing: SigningQueue = like._signing if like else SigningQueue()  # noqa: SLF001
         self.disclosure: Disclosure = like.disclosure if like else Disclosure(session)
 
+    @property
+    def co_authors(self) -> list[str]:
+        """The names of those who sign after the authors."""
+        return [each.name for each in self._co_signers]
+
     def draft(
         self,
         operations: Sequence[Operation],
@@ -267,7 +272,7 @@ class Sender:
         """
         request = ledger_service_pb2.SimulateRequest(
             operations=[each.SerializeToString() for each in operations],
-            co_authors=[*co_authors, *(each.name for each in self._co_signers)],
+            co_authors=[*co_authors, *self.co_authors],
             is_public=current_consent().public,
         )
         check_size(request.ByteSize())

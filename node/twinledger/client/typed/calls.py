@@ -10,6 +10,7 @@ from twinledger.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds,
 from twinledger.arguments.names import TwinName
 from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
+from twinledger.client.private_series.privacy import Keep
 from twinledger.client.reading.past import Moment
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
@@ -116,6 +117,10 @@ class TypedTwins:
         self,
         twin_id: TwinName,
         *series: TypedSamples,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         one_by_one: bool = False,
         public: bool = False,
         allow_commands: bool = False,
@@ -130,6 +135,10 @@ class TypedTwins:
         receipts = await self._twins.record(
             twin_id,
             samples,
+            readers=readers,
+            keep=keep,
+            copies=copies,
+            ignore_rules=ignore_rules,
             one_by_one=one_by_one,
             public=public,
             allow_commands=allow_commands,

@@ -43,7 +43,7 @@ CONTENT: dict[Code, Entry] = {
         DENIED,
     ),
     Code.READERS_DIFFER: Entry(
-        "You did not name the present readers of the private value or file",
+        "You did not name the present readers of the private value, file or series",
         "Name the present readers, or change them first with"
         f" {Step.SHARE_CONTENT} or {Step.UNSHARE_CONTENT}.",
         STATE,

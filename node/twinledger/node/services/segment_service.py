@@ -6,11 +6,14 @@ from typing import ClassVar
 
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.calls.authentication import Caller
-from twinledger.node.calls.methods import FIELDS, Audience, rpc
+from twinledger.node.calls.authentication import Caller, visibility_of
+from twinledger.node.calls.methods import FIELDS, TRANSACTIONS, Audience, rpc
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.segments.keeping import Segments
+from twinledger.node.services.blind_rules import BlindRules
+from twinledger.node.services.write_terms import WriteTerms
 from twinledger.v1 import segment_service_pb2 as pb
+from twinledger.v1 import write_terms_pb2
 
 
 @dataclass(slots=True)
@@ -21,6 +24,28 @@ class SegmentService:
 
     holdings: Holdings
     segments: Segments
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    async def get_write_terms(
+        self, request: write_terms_pb2.GetWriteTermsRequest, caller: Caller
+    ) -> write_terms_pb2.GetWriteTermsResponse:
+        """Returns what a writer must know of some series."""
+        await self.holdings.fresh(request.since)
+        caller.recheck()
+        return await self.holdings.check(
+            caller.sender,
+            lambda it: WriteTerms(it, request, caller.record, caller.now_us()).answer(),
+        )
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    async def find_blind_rules(
+        self, request: write_terms_pb2.FindBlindRulesRequest, caller: Caller
+    ) -> write_terms_pb2.FindBlindRulesResponse:
+        """Returns the rules that would read a private series."""
+        await self.holdings.fresh()
+        return await self.holdings.check(
+            caller.sender, lambda it: BlindRules(visibility_of(caller, it)).answer(request)
+        )
 
     @rpc(Audience.PER_CALLER, CHUNK_BYTES + FIELDS)
     def stage_segment(

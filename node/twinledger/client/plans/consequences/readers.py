@@ -1,4 +1,4 @@
-"""Finds the readers that a private value or file will not reach."""
+"""Finds the readers that a private value, file or series will not reach."""
 
 import asyncio
 from collections.abc import Sequence
@@ -34,6 +34,12 @@ async def left_out(
         for body, readers in ((put, put.readers), (share, share.add))
         for reader in readers
         if reader != f"member:{member}"
+    ]
+    named += [
+        (each.twin_id, f"telemetry/{each.series[0]}", reader)
+        for each in (it.bind_series for it in operations if it.bind_series.series)
+        for reader in each.readers
+        if reader not in (f"member:{member}", "all")
     ]
     if not named:
         return []

@@ -8,7 +8,6 @@ from urllib.parse import quote
 from fastapi import Response
 
 from twinledger.client import operations
-from twinledger.client.internal.writing import Consent
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.portal.api.responses import BYTES
@@ -109,7 +108,7 @@ async def unrelate_twins(write: Write, _body: bytes) -> Response:
     "POST /twins/{twin}/samples/{path:path}",
     tuple[bodies.NewSample, ...],
     [{"time": "2025-01-01T08:00Z", "value": 12.5}],
-    options=[IF_MATCH, "ask", *Consent._fields],
+    options=[IF_MATCH, "ask", "public", "allow_commands"],
 )
 async def record_samples(write: Write, body: tuple[bodies.NewSample, ...]) -> Response:
     """Records one sample of a series, or a list of them in one transaction."""
@@ -132,7 +131,7 @@ def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
     "POST /twins/{twin}/corrections",
     bodies.NewCorrection,
     {"series": "flow", "time": "2025-01-01T08:00Z", "value": 12.0, "reason": "misread"},
-    options=["ask", *Consent._fields],
+    options=["ask", "public", "allow_commands"],
 )
 async def correct_sample(write: Write, body: bodies.NewCorrection) -> Response:
     """Gives a recorded sample another value, or withdraws it."""

@@ -1,0 +1,67 @@
+"""Stops a write after which a rule would read a private series, whose samples it never sees."""
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
+from twinledger.client.private_series.trusted import has_private_series, trusted_answers
+from twinledger.client.reading.best_effort import some
+from twinledger.client.sending.consent import current_consent
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import write_terms_pb2 as pb
+
+_EXAMINED: Final = ("bind_series", "set_private_model", "accept_rule", "add_rule")
+_PARTIAL: Final = "There are too many twins to tell of each whether a rule reads a private series."
+
+
+async def examine(
+    session: Session, operations: Sequence[Operation], seconds: float | None
+) -> tuple[list[Finding], LedgerError | None]:
+    """Returns a transaction's findings, and the error that stops it unless that is confirmed."""
+    if not await has_private_series(session):
+        return [], None
+    # Any other operation may hold a private value.
+    examined = [each for each in operations if each.WhichOneof("kind") in _EXAMINED]
+    answer = await _ask(session, examined, seconds)
+    error = _error(answer.rules) if answer.rules and not current_consent().ignore_rules else None
+    return _notes(answer), error
+
+
+async def of_bindings(
+    session: Session, bindings: Sequence[Operation], seconds: float | None
+) -> dict[tuple[str, str], LedgerError]:
+    """Returns that error for each series of some `bind_series`."""
+    answer = await _ask(session, bindings, seconds)
+    warn(_notes(answer), may_raise=False)
+    rules = () if current_consent().ignore_rules else answer.rules
+    series = [(bindings[it.operation].bind_series.twin_id, it.series) for it in rules]
+    return dict.fromkeys(series, _error(rules))
+
+
+async def _ask(
+    session: Session, operations: Iterable[Operation], seconds: float | None
+) -> pb.FindBlindRulesResponse:
+    request = pb.FindBlindRulesRequest(operations=[it.SerializeToString() for it in operations])
+    answers = await trusted_answers(
+        session,
+        lambda node, timeout: node.segments.FindBlindRules(request, timeout=timeout),
+        pb.FindBlindRulesResponse.SerializeToString,
+        seconds,
+    )
+    return answers[0]
+
+
+def _notes(answer: pb.FindBlindRulesResponse) -> list[Finding]:
+    return [Finding(UNCHECKED, _PARTIAL, Weight.NOTE)] if answer.is_partial else []
+
+
+def _error(rules: Collection[pb.BlindRule]) -> LedgerError:
+    series: dict[str, set[str]] = {}
+    for each in rules:
+        series.setdefault(harmless(each.rule), set()).add(each.series)
+    detail = "; ".join(f"{rule} reads {some(series[rule])}" for rule in sorted(series))
+    return LedgerError(Code.RULE_READS_SERIES, detail)

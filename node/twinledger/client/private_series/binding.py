@@ -1,0 +1,121 @@
+"""Makes the bindings that a flush needs, for many twins in one transaction."""
+
+from collections import defaultdict, deque
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.delivery.dividing import Series
+from twinledger.client.delivery.loads import PER_BLOCK
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences import blind_rules
+from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.choosing import Chooser
+from twinledger.client.private_series.write_terms import Binding, KnownTerms
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1.private_series_pb2 import BindSeries
+
+_SERIES_MAX: Final = 64
+"""The most series in one operation. They fit the smallest transaction."""
+_OF_READERS: Final = (Code.MEMBER_NOT_FOUND, Code.BAD_READERS, Code.READER_LEFT)
+
+
+def bind_operations(
+    needed: Mapping[Series, Binding], known: KnownTerms, chooser: Chooser
+) -> list[Operation]:
+    """Returns the operations that make some bindings."""
+    alike = defaultdict[tuple[str, tuple[str, ...], int, bool], list[str]](list)
+    for (twin_id, series), it in sorted(needed.items()):
+        reopens = chooser.reopens(known.twins[twin_id].series[series])
+        alike[twin_id, it.readers, it.keep_days, reopens].append(series)
+    return [
+        _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days, reopens=reopens), part)
+        for (twin_id, readers, days, reopens), names in alike.items()
+        for part in (names[at : at + _SERIES_MAX] for at in range(0, len(names), _SERIES_MAX))
+    ]
+
+
+def _for(message: BindSeries, series: Iterable[str]) -> Operation:
+    operation = Operation(bind_series=message)
+    operation.bind_series.series[:] = series
+    return operation
+
+
+class Binder:
+    """Sends such operations. A series that cannot be bound stops no other.
+
+    Attributes:
+        failures: Why a series was not bound.
+    """
+
+    def __init__(self, writer: Writer, seconds: float | None) -> None:
+        self._writer, self._seconds = writer, seconds
+        self._transactions = deque[list[Operation]]()
+        self._is_searching = False
+        self.failures: dict[Series, LedgerError] = {}
+
+    async def plan(self, operations: Iterable[Operation]) -> None:
+        """Queues operations, without the series that a rule would miss."""
+        session = self._writer.session
+        items = ((str(at), Cost.of(it, session.limits), it) for at, it in enumerate(operations))
+        for transaction in Room.of(session.limits, per_block=PER_BLOCK).pack(items):
+            self.failures |= await blind_rules.of_bindings(session, transaction, self._seconds)
+            self._transactions.append(transaction)
+
+    async def try_out(self) -> None:
+        """Simulates the first transaction, as far as this identity may."""
+        for each in [*self._transactions][:1]:
+            if (left := self._left(each)) and (rejection := await self._doubt(left)):
+                self._fail([left[rejection.receipt.failed_operation or 0]], rejection)
+
+    async def send(self) -> None:
+        """Sends the queue. Each rejection stays in a block, so after one it simulates first."""
+        while self._transactions:
+            if not (transaction := self._left(self._transactions.popleft())):
+                continue
+            try:
+                if self._is_searching and (rejection := await self._doubt(transaction)):
+                    raise rejection
+                await self._writer.sender.commit(transaction, self._seconds)
+            except Rejected as error:
+                self._divide(transaction, error)
+            except OutcomeUnknown as error:  # a binding may be repeated
+                detail = "no node said whether the series got its readers; no sample was sent"
+                raise LedgerError(Code.CONNECTION_LOST, detail) from error
+
+    def _left(self, transaction: list[Operation]) -> list[Operation]:
+        return [
+            _for(each, series)
+            for each in (it.bind_series for it in transaction)
+            if (series := [it for it in each.series if (each.twin_id, it) not in self.failures])
+        ]
+
+    async def _doubt(self, transaction: list[Operation]) -> Rejected | None:
+        try:
+            await self._writer.sender.simulate(transaction, self._seconds)
+        except LedgerError as error:
+            # A twin that the identity may write but not read is absent in every simulation.
+            if isinstance(error, Rejected) and error.code is not Code.TWIN_NOT_FOUND:
+                return error
+        return None
+
+    def _divide(self, transaction: list[Operation], rejection: Rejected) -> None:
+        self._is_searching = True
+        failed = transaction.pop(min(rejection.receipt.failed_operation or 0, len(transaction) - 1))
+        message, half = failed.bind_series, len(failed.bind_series.series) // 2
+        self._transactions.appendleft(transaction)
+        if rejection.code in _OF_READERS:
+            waiting = (it for each in self._transactions for it in each)
+            alike = [it for it in waiting if it.bind_series.readers == message.readers]
+            self._fail([failed, *alike], rejection)
+        elif half:
+            parts = message.series[:half], message.series[half:]
+            self._transactions += ([_for(message, each)] for each in parts)
+        else:
+            self._fail([failed], rejection)
+
+    def _fail(self, operations: Iterable[Operation], error: LedgerError) -> None:
+        for each in (it.bind_series for it in operations):
+            self.failures |= {(each.twin_id, series): error for series in each.series}

@@ -1,0 +1,208 @@
+"""The loop that sends private samples, for a call, a batcher, an outbox, an import or the portal.
+
+    runs --terms--> sort --> parcels --stage, commit--> recorded
+      ^              |  `--> refused          |
+      `---- bind <---'                        |
+      `------------ the terms have changed <--'
+
+After any error, `left` returns all that is neither recorded nor refused.
+"""
+
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import lru_cache, partial
+from typing import Final, TypeAlias
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.warning import warn
+from twinledger.client.delivery.dividing import Series
+from twinledger.client.delivery.loads import Run, joined
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.readers import left_out
+from twinledger.client.plans.plan import WritePlan
+from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.binding import Binder, bind_operations
+from twinledger.client.private_series.choosing import Chooser
+from twinledger.client.private_series.committing import ATTEMPTS_MAX, commit_parcels
+from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.sorting import WEIGHT_MAX, Parcel, Refusal, Sorter
+from twinledger.client.private_series.write_terms import KnownTerms, Wanted, by_twin
+from twinledger.client.reading.single_node import read_consortium
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
+
+SendRuns: TypeAlias = Callable[[Sequence[Run], WritePlan, Iterator[float]], Awaitable[object]]
+"""A ``committing.Send`` that also gets the samples of its transaction."""
+
+_NOTES_MAX: Final = 8
+_FAILED_SECONDS: Final = 60.0
+"""How long a binding that a block has rejected is not tried again."""
+_TOGETHER_MAX: Final = 32
+
+
+class PrivateCourier:
+    """The private samples of one task.
+
+    Attributes:
+        terms: What it knows of their series.
+        runs: Samples to send, checked as for a public series, at most one run for each series.
+        parcels: Those that are sorted. The first may be in flight.
+        refused: Those that will not be sent. The caller empties it.
+        binds: The operations that `check` found necessary.
+    """
+
+    def __init__(
+        self,
+        writer: Writer,
+        privacy: Privacy,
+        seconds: float | None,
+        *,
+        seen_height: int | None = 0,
+        is_strict: bool = False,
+    ) -> None:
+        """Takes `Chooser.seen_height`, or None for the present. If strict, a refusal is raised."""
+        self._writer, self._privacy, self._seconds = writer, privacy, seconds
+        self._seen_height, self._is_strict = seen_height, is_strict
+        self._member = member_of(writer.sender.signer().identity)
+        self._failures: dict[Series, LedgerError] = {}
+        self._failures_end_at = 0.0
+        self._binder = Binder(writer, seconds)
+        self._note = lru_cache(1024)(lambda finding: warn([finding], may_raise=False))
+        self.terms: KnownTerms = KnownTerms(
+            writer.session, seconds, writer.sender.co_authors, binds=privacy.is_asked
+        )
+        self.runs: list[Run] = []
+        self.parcels: deque[Parcel] = deque()
+        self.refused: list[Refusal] = []
+        self.binds: list[Operation] = []
+
+    async def public_among(self, wanted: Wanted) -> set[Series]:
+        """Reads the terms of some series, as `check` needs them. Returns those that stay public."""
+        session, terms = self._writer.session, self.terms
+        if self._privacy.is_asked and not session.has_protocol_3:
+            await session.linearize(self._seconds)
+            agreed = (await session.read(read_consortium, self._seconds)).protocol
+            if agreed is None or agreed.version < 3:  # noqa: PLR2004
+                raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
+            session.has_protocol_3 = True
+        await terms.refresh(wanted)
+        if self._seen_height is None:
+            self._seen_height = terms.height
+        unsettled = () if self._privacy.is_asked else terms.unsettled
+        return {it for it in unsettled if not terms.twins[it[0]].series[it[1]].is_private}
+
+    @property
+    def chooser(self) -> Chooser:
+        """Decides about this writer's bindings."""
+        return Chooser(self._privacy, self._member, self.terms.subjects, self._seen_height or 0)
+
+    async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
+        """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing."""
+        models = {each: await self._writer.planner.models.get(each) for each in self.terms.models}
+        sorter = Sorter(self.terms, self.chooser, models)
+        sorter.add(self.runs)
+        if sorter.refused and self._is_strict:
+            raise sorter.refused[0].error
+        needed = {it: new for it, new in sorter.needed.items() if it not in self._failures}
+        self.binds = bind_operations(needed, self.terms, self.chooser)
+        self._binder = Binder(self._writer, self._seconds)
+        await self._binder.plan(self.binds)
+        failures = self._failures | self._binder.failures
+        if failed := sorter.needed.keys() & failures.keys():
+            if self._is_strict:
+                raise failures[min(failed)]
+            self.refused += [Refusal(it, failures[it[:2]]) for it in self.runs if it[:2] in failed]
+            self.runs = [each for each in self.runs if each[:2] not in failed]
+            return await self.check(weight_max)
+        for note in [*sorter.notes, *await self._notes_of_bindings()][:_NOTES_MAX]:
+            self._note(note)
+        if not self.binds:
+            self.parcels += sorter.parcels(weight_max)
+            self.refused += sorter.refused
+            self.runs = []
+        return sorter
+
+    async def try_out(self) -> None:
+        """After `check`, raises what a simulation of the first bindings shows."""
+        await self._binder.try_out()
+        for error in self._binder.failures.values():
+            raise error
+
+    async def _notes_of_bindings(self) -> list[Finding]:
+        notes, session = [], self._writer.session
+        for each in (it.bind_series for it in self.binds):
+            for series in each.series:
+                terms, subject = (
+                    self.terms.twins[each.twin_id].series[series],
+                    f"{each.twin_id}'s {series}",
+                )
+                if each.reopens:
+                    text = f"{subject} was erased. It takes samples again, for"
+                    text += f" {audience(each.readers, each.keep_days)}."
+                    notes.append(Finding(Code.SERIES_ERASED, text, twin=each.twin_id))
+                elif terms.has_public and not terms.bindings:
+                    text = f"{subject} becomes private. Its earlier samples stay public for ever."
+                    notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
+        if self._seen_height:
+            notes += await left_out(session, self.binds[:1], self._member, self._seconds)
+        return notes
+
+    async def deliver(self, send: SendRuns, *, together: bool = False) -> None:
+        """After `check`, binds and sends until nothing is left; if `together`, all or nothing."""
+        attempts, weight_max = 0, WEIGHT_MAX
+        while self.runs or self.parcels:
+            if self.runs:
+                await self._binder.send()
+                self._note_failures()
+            elif await self._commit(send, len(self.parcels) if together else 1):
+                attempts = 0
+                continue
+            elif attempts > 1 and not together:  # fewer twins change less often
+                weight_max = sum(len(each.samples) for each in self.parcels[0].runs) // 2
+            if (attempts := attempts + 1) > ATTEMPTS_MAX:
+                raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
+            await self.reread()
+            await self.check(weight_max)
+        if time.monotonic() > self._failures_end_at:
+            self._failures = {}
+
+    async def reread(self) -> None:
+        """Makes `runs` of all that is left, and reads their terms."""
+        runs = joined(self.left())
+        self.runs = [*runs.values()]
+        await self.public_among(by_twin(runs))
+
+    def _note_failures(self) -> None:
+        if not self._failures:
+            self._failures_end_at = time.monotonic() + _FAILED_SECONDS
+        self._failures |= self._binder.failures
+
+    async def _commit(self, send: SendRuns, count: int) -> bool:
+        """Returns whether the first parcels are settled."""
+        if count > _TOGETHER_MAX:
+            detail = f"one transaction takes private samples of at most {_TOGETHER_MAX} days"
+            raise LedgerError(Code.TOO_LARGE, detail)
+        parcels = [self.parcels[at] for at in range(count)]
+        runs, terms = (
+            [it for each in parcels for it in each.runs],
+            (self._privacy.copies, self._seconds),
+        )
+        try:
+            if not await commit_parcels(self._writer, parcels, partial(send, runs), *terms):
+                return False
+        except LedgerError as error:
+            is_final = isinstance(error, Rejected) or error.code is Code.SERIES_ERASED
+            if self._is_strict or not is_final:
+                raise
+            self.refused += [Refusal(each, error) for each in runs]
+        for _ in parcels:
+            self.parcels.popleft()
+        return True
+
+    def left(self) -> list[Run]:
+        """Empties the queue, and returns its samples. Those of one hour keep their order."""
+        runs = [*(it for each in self.parcels for it in each.runs), *self.runs]
+        self.parcels, self.runs = deque(), []
+        return runs

@@ -1,0 +1,84 @@
+"""The options with which a writer asks for a private series."""
+
+from collections.abc import Collection, Iterable
+from datetime import timedelta
+from math import ceil
+from typing import Final, NamedTuple, TypeAlias
+
+from twinledger.inputs.durations import STEP, read_duration
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.content.rights import holders_of, read_readers
+from twinledger.twins.private.collections import EVERY_MEMBER
+
+Keep: TypeAlias = str | timedelta
+"""A retention: `30d`, `8w`, `6mo`, `10y`, `forever`, or a timedelta."""
+
+_KEEP_DAYS_MAX: Final = 40_000
+_DAYS: Final = {"d": 1, "w": 7, "mo": 31, "y": 365.25}
+"""They are rounded up, since a retention is often a legal minimum."""
+
+
+class Privacy(NamedTuple):
+    """What a writer has asked for. Without anything, only a private series gets private samples.
+
+    Attributes:
+        readers: The named readers, ascending; None unless public series are to become private.
+        keep_days: The named retention, where 0 is for ever.
+        copies: How many holders must have a segment; 0 for two, or one if there is no other.
+    """
+
+    readers: tuple[str, ...] | None = None
+    keep_days: int | None = None
+    copies: int = 0
+
+    @classmethod
+    def of(cls, readers: Iterable[str] | None, keep: Keep | None, copies: int = 0) -> "Privacy":
+        """Reads the arguments of a call, or raises BAD_SUBJECT, BAD_READERS or BAD_REQUEST."""
+        if readers is None and keep is None:
+            return cls(copies=copies)
+        if isinstance(readers, str):
+            raise LedgerError(Code.BAD_REQUEST, f"readers is a list, such as [{readers!r}]")
+        named = set(readers or ())
+        read_readers(sorted(named - {EVERY_MEMBER}))
+        return cls(tuple(sorted(named)), None if keep is None else keep_days(keep), copies)
+
+    @property
+    def is_asked(self) -> bool:
+        """Whether all its samples are private."""
+        return self.readers is not None
+
+    def completed(
+        self, owner: str, own: str = "", subjects: Collection[str] = ()
+    ) -> tuple[str, ...]:
+        """Returns the readers with the owner, and the `own` member unless they name the writer."""
+        readers = set(self.readers or ())
+        if own and readers.isdisjoint([EVERY_MEMBER, *subjects]):
+            readers.add(f"member:{own}")
+        if owner not in holders_of(readers - {EVERY_MEMBER}):
+            readers.add(f"member:{owner}")
+        return tuple(sorted(readers))
+
+
+AS_BOUND: Final = Privacy()
+
+
+def keep_days(keep: Keep) -> int:
+    """Returns a retention in days, 0 for ever; raises BAD_REQUEST."""
+    if keep == "forever":
+        return 0
+    if isinstance(keep, timedelta):
+        days = ceil(keep / timedelta(days=1))
+    else:
+        duration = read_duration(str(keep), STEP)
+        days = ceil(duration.number * _DAYS.get(duration.unit, 0)) if duration else 0
+    if not 0 < days <= _KEEP_DAYS_MAX:
+        detail = f"keep is like 30d, 8w, 6mo, 10y or forever, and 1 to {_KEEP_DAYS_MAX:,} days"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return days
+
+
+def audience(readers: Iterable[str], days: int | None) -> str:
+    """Returns readers and a retention for a sentence."""
+    return ", ".join(readers) + (
+        f", kept for {days:,} {'day' if days == 1 else 'days'}" if days else ""
+    )

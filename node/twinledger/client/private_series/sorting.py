@@ -1,0 +1,267 @@
+"""Sorts samples into *parcels*, each the content of one segment. It is pure.
+
+It makes the checks of ``segments.judge`` that need the ledger, sample by sample. So readers refuse
+nothing of a parcel that a block takes.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from twinledger.client.delivery.loads import Run
+from twinledger.client.private_series.choosing import ERASED, Chooser, Fault, refusal_of
+from twinledger.client.private_series.privacy import audience
+from twinledger.client.private_series.write_terms import Binding, KnownTerms, SeriesTerms
+from twinledger.client.samples import checked_samples
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.segments.leaves import NUMBER_TYPES, Leaf
+from twinledger.twins.numbers import double_if_equal
+from twinledger.twins.operations.telemetry import checked_sample_size
+from twinledger.twins.private.keys import HOURS, TWIN_SHIFT, KeyParts
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.series.totals import CALENDAR_END_US
+
+WEIGHT_MAX: Final = 500_000
+"""So many numbers fit every limit of a segment, however badly they compress."""
+_NUMBER_BYTES: Final = 16
+_DOUBLES: Final = frozenset({float})
+_AHEAD: Final = Fault(Code.BAD_SAMPLE_TIME, " gets a sample from the future")
+
+_Piece: TypeAlias = tuple[int, Run, list[Any], int]
+"""The samples of one leaf: its key, its run, its values as they are stored, and their weight."""
+
+
+class Refusal(NamedTuple):
+    """Samples that are not sent, and why."""
+
+    run: Run
+    error: LedgerError
+
+
+@dataclass(slots=True)
+class Parcel:
+    """Checked leaves of one collection and day.
+
+    Attributes:
+        binding: Stands for its collection.
+        day: The day.
+        as_of: The height of its terms.
+        until_us: When the first access rule of its twins expires.
+        leaves: Its leaves, ascending.
+        runs: Their samples as the caller gave them; none for corrections.
+    """
+
+    binding: Binding
+    day: int
+    as_of: int
+    until_us: int
+    leaves: list[Leaf] = field(default_factory=list)
+    runs: list[Run] = field(default_factory=list)
+
+
+class _Period(NamedTuple):
+    """A stretch of time in which the samples of a series fare alike."""
+
+    target: Binding | Fault
+    key: int = 0
+    takes_doubles: bool = False
+
+
+class Sorter:
+    """Sorts the runs of one flush, of which a series has at most one.
+
+    Attributes:
+        refused: What cannot be sent.
+        needed: The bindings to make first, by twin and series. With any, the parcels are void.
+        notes: What the writer should know.
+    """
+
+    def __init__(
+        self, known: KnownTerms, chooser: Chooser, models: Mapping[str, ResolvedModel | None]
+    ) -> None:
+        self._known, self._chooser, self._models = known, chooser, models
+        self._periods: dict[SeriesTerms, tuple[list[int], list[_Period]]] = {}
+        self._pieces = defaultdict[tuple[str, int], list[_Piece]](list)
+        self._bindings: dict[str, Binding] = {}
+        self._until_us = CALENDAR_END_US
+        self.refused: list[Refusal] = []
+        self.needed: dict[tuple[str, str], Binding] = {}
+        self.notes: list[Finding] = []
+
+    def add(self, runs: Iterable[Run]) -> None:
+        """Sorts runs that have samples."""
+        twins, known_periods, pieces = self._known.twins, self._periods, self._pieces
+        for whole in runs:
+            twin = twins[whole.twin_id]
+            terms, times_us = twin.series[whole.series], whole.samples.times_us
+            borders_us, periods = known_periods.get(terms) or self._periods_of(terms, whole.twin_id)
+            if twin.until_us < self._until_us:  # noqa: PLR1730 - a call would cost more
+                self._until_us = twin.until_us
+            for run in (whole,) if len(times_us) == 1 else _cut(whole, borders_us):
+                first_us, values = run.samples.times_us[0], run.samples.values
+                target, key, takes_doubles = periods[bisect_right(borders_us, first_us)]
+                if isinstance(target, Fault):
+                    self.refused.append(Refusal(run, error_of(target, *run[:2])))
+                    continue
+                day, hour = divmod(first_us // HOUR_US, HOURS)
+                key |= twin.number << TWIN_SHIFT | hour
+                if takes_doubles and _DOUBLES.issuperset(map(type, values)):
+                    piece = key, run, values, len(values)
+                elif not (piece := self._fitted(key, run, target))[2]:
+                    continue
+                pieces[target.collection, day].append(piece)
+                if terms.next and target.number == terms.next.number:
+                    self.needed[run[:2]] = target
+
+    def parcels(self, weight_max: int = WEIGHT_MAX) -> Iterator[Parcel]:
+        """Yields as few parcels as possible, the earliest day first."""
+        for collection, day in sorted(self._pieces, key=itemgetter(1)):
+            head = self._bindings[collection], day, self._known.height, self._until_us
+            parcel, total, previous = Parcel(*head), 0, -1
+            for whole in sorted(self._pieces[collection, day], key=itemgetter(0)):
+                for key, run, values, weight in (
+                    _halved(whole) if whole[3] > WEIGHT_MAX else (whole,)
+                ):
+                    if total and (total + weight > weight_max or key == previous):
+                        yield parcel
+                        parcel, total = Parcel(*head), 0
+                    parcel.leaves.append(Leaf(key, run.samples.times_us, values, [], []))
+                    parcel.runs.append(run)
+                    total, previous = total + weight, key
+            yield parcel
+
+    def _periods_of(self, terms: SeriesTerms, twin_id: str) -> tuple[list[int], list[_Period]]:
+        """Returns the times at which the fate of a sample changes, and the periods around them."""
+        chooser, unbound = self._chooser, Fault(Code.SERIES_NOT_BOUND)
+        planned, mismatch = terms, chooser.mismatch(terms)
+        new = terms.next and chooser.new_binding(terms, terms.next)
+        if isinstance(new, Binding):
+            planned, mismatch = replace(terms, bindings=(*terms.bindings, new)), None
+        elif new:
+            unbound = new
+        gone = planned.gone(self._known.time_us, chooser.seen_height)
+        ahead_us = self._known.time_us + SAMPLE_LEAD_US_MAX + 1
+
+        def period(time_us: int) -> _Period:
+            if any(time_us in each for each in gone):
+                return _Period(ERASED)
+            if mismatch or time_us >= ahead_us:
+                return _Period(mismatch or _AHEAD)
+            of_time = [it for it in planned.bindings if it.from_us <= time_us < it.to_us]
+            if binding := next((it for it in reversed(of_time) if not it.closed), None):
+                return self._period(terms, binding)
+            return _Period(ERASED if any(it.erased for it in of_time) else unbound)
+
+        spans = [*gone, *(range(it.from_us, it.to_us) for it in planned.bindings)]
+        borders_us = sorted({ahead_us, *(end for it in spans for end in (it.start, it.stop))})
+        latest = planned.latest
+        if latest and not (mismatch or latest.closed or latest.refusal or chooser.names(latest)):
+            text = (
+                f"{twin_id}'s {terms.name} is now for {audience(latest.readers, latest.keep_days)}."
+            )
+            text += " That counts, and not what you named."
+            self.notes.append(Finding(Code.READERS_DIFFER, text, Weight.NOTE, twin=twin_id))
+        self._periods[terms] = borders_us, [*map(period, [-1, *borders_us])]
+        return self._periods[terms]
+
+    def _period(self, terms: SeriesTerms, binding: Binding) -> _Period:
+        if binding.refusal:
+            return _Period(refusal_of(binding))
+        takes_doubles = True
+        if model := self._model(binding):
+            try:
+                takes_doubles = model.compiled.series_type(terms.name).text == "double"
+            except LedgerError as error:
+                return _Period(Fault(error.code, f": {error.detail}"))
+        self._bindings[binding.collection] = binding
+        return _Period(binding, KeyParts(0, terms.number, binding.number).key, takes_doubles)
+
+    def _model(self, binding: Binding) -> ResolvedModel | None:
+        return self._models[binding.model] if binding.model else None
+
+    def _fitted(self, key: int, run: Run, binding: Binding) -> _Piece:
+        """Refuses the values that cannot be stored, and returns the others."""
+        values: list[Any] = run.samples.values
+        if (model := self._model(binding)) is None:
+            if float in (types := set(map(type, values))) and int in types:
+                values = [double_if_equal(it) if type(it) is int else it for it in values]
+            return key, run, values, _weight(values)
+        stored, misfits = [], dict[int, LedgerError]()
+        for index, value in enumerate(values):
+            try:
+                stored.append(stored_value(model, run.series, value))
+            except LedgerError as error:
+                misfits[index] = next(iter(misfits.values()), error)
+        if misfits:
+            self.refused.append(Refusal(_picked(run, [*misfits]), next(iter(misfits.values()))))
+            run = _picked(run, [each for each in range(len(values)) if each not in misfits])
+        return key, run, stored, _weight(stored)
+
+
+def stored_value(model: ResolvedModel, series: str, value: Any) -> Any:
+    """Returns a value as a public series would store it, or raises why it would not."""
+    stored = model.fit(Slot.SERIES, series, value)
+    if type(stored) not in NUMBER_TYPES:  # fitting can make it longer
+        checked_sample_size(series, stored)
+    return stored
+
+
+def error_of(fault: Fault, twin_id: str, series: str) -> LedgerError:
+    """Returns the error for a series."""
+    if fault.code in (Code.TWIN_NOT_FOUND, Code.TWIN_RETIRED):
+        return LedgerError(fault.code, twin_id)
+    return LedgerError(fault.code, f"{series} of {twin_id}{fault.text}", next_step=fault.next_step)
+
+
+def _cut(run: Run, borders_us: list[int]) -> Iterator[Run]:
+    """Cuts a run at full hours and at some borders. Each part keeps the order of recording."""
+    times_us = run.samples.times_us
+
+    def end_us(time_us: int) -> int:
+        following = borders_us[bisect_right(borders_us, time_us) :][:1]
+        return min([time_us - time_us % HOUR_US + HOUR_US, *following])
+
+    if max(times_us) < end_us(min(times_us)):
+        yield run
+    elif times_us == sorted(times_us):
+        start = 0
+        while start < len(times_us):
+            stop = bisect_left(times_us, end_us(times_us[start]), start)
+            yield _sliced(run, slice(start, stop))
+            start = stop
+    else:
+        end_of = [*map(end_us, times_us)].__getitem__
+        for _, indexes in groupby(sorted(range(len(times_us)), key=end_of), end_of):
+            yield _picked(run, [*indexes])
+
+
+def _sliced(run: Run, part: slice) -> Run:
+    return Run(run.twin_id, run.series, run.samples[part], run.sources[part])
+
+
+def _picked(run: Run, indexes: Sequence[int]) -> Run:
+    times_us, values = run.samples.times_us, run.samples.values
+    samples = checked_samples([times_us[it] for it in indexes], [values[it] for it in indexes])
+    return run._replace(samples=samples, sources=[run.sources[it] for it in indexes if run.sources])
+
+
+def _weight(values: list[Any]) -> int:
+    is_numeric = NUMBER_TYPES.issuperset(map(type, values))
+    return len(values) + (0 if is_numeric else len(encode(values)) // _NUMBER_BYTES)
+
+
+def _halved(piece: _Piece) -> Iterator[_Piece]:
+    key, run, values, weight = piece
+    if weight <= WEIGHT_MAX:
+        yield piece
+        return
+    for part in (slice(len(values) // 2), slice(len(values) // 2, None)):
+        yield from _halved((key, _sliced(run, part), values[part], _weight(values[part])))

@@ -1,0 +1,87 @@
+"""Asks the questions whose answers decide who gets a sample.
+
+A proof would have to wait for certification, and a writer may lack the right to one. So an answer
+is the word of the own member's node, or else of so many members that one of them is honest.
+"""
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS
+from twinledger.client.connection.failures import (
+    RETRYABLE,
+    NotSigned,
+    end_if_cancelled,
+    from_answer,
+)
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Patience
+from twinledger.client.reading.single_node import ask_consortium
+from twinledger.ledger.errors import Code, LedgerError
+
+_Answer = TypeVar("_Answer")
+
+_SPARED_SECONDS: Final = 15.0
+"""How long a node that has failed is asked last."""
+
+
+async def has_private_series(session: Session) -> bool:
+    """Returns whether the ledger may have protocol 3. It asks at most once a minute."""
+    if not (session.has_protocol_3 or session.lacks_protocol_3):
+        for node in _in_order(session)[:2]:
+            try:
+                answer = await ask_consortium(node, LATE_SECONDS / 2)
+                session.note_protocol(answer.protocol, is_believed=True)
+                break
+            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                _failure(session, node, error)
+    return session.has_protocol_3
+
+
+async def trusted_answers(
+    session: Session,
+    call: Callable[[RemoteNode, float], Awaitable[_Answer]],
+    substance: Callable[[_Answer], bytes],
+    seconds: float | None,
+) -> list[_Answer]:
+    """Returns the own member's answer, or those of enough members with the same substance."""
+    patience = Patience(session, seconds)
+    while True:
+        votes: dict[bytes, dict[str, _Answer]] = {}
+        failures = []
+        for node in _in_order(session):
+            try:
+                answer = await call(node, min(ATTEMPT_SECONDS, patience.remaining / 2))
+            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                failures.append(_failure(session, node, error))
+                if session.is_own(node.endpoint) and failures[-1].code not in RETRYABLE:
+                    raise failures[-1] from None
+                continue
+            if session.is_own(node.endpoint):
+                return [answer]
+            alike = votes.setdefault(substance(answer), {})
+            alike[session.nodes.owner(node)] = answer
+            if len(alike) >= session.nodes.needed:
+                return [*alike.values()]
+        if votes or not failures:
+            detail = "too few members' nodes agree on who may get the samples"
+            failures.insert(0, LedgerError(Code.CONNECTION_LOST, detail))
+        if not await patience.pause(failures):
+            raise failures[0]
+
+
+def _in_order(session: Session) -> list[RemoteNode]:
+    session.nodes.first()  # it raises if the client is closed
+    nodes, now = [node for each in session.nodes.by_address() for node in each], time.monotonic()
+    spared = {endpoint for endpoint, until in session.spared.items() if until > now}
+    return sorted(nodes, key=lambda it: (it.endpoint in spared, not session.is_own(it.endpoint)))
+
+
+def _failure(session: Session, node: RemoteNode, error: Exception) -> LedgerError:
+    end_if_cancelled()
+    if isinstance(error, NotSigned):
+        raise error
+    session.spared[node.endpoint] = time.monotonic() + _SPARED_SECONDS
+    return from_answer(error, node.address)

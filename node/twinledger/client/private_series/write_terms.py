@@ -1,0 +1,257 @@
+"""What one writer knows of the bindings, rights and models of its series, all at one height.
+
+Each question also asks what has changed since the last one. So a steady flush costs one small call,
+however many series it has, and a change has only its twin read again.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from itertools import zip_longest
+from typing import Final, NamedTuple, TypeAlias
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.private_series.trusted import trusted_answers
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.twins.private.collections import collection_id, first_kept_day
+from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.v1 import write_terms_pb2 as pb
+
+Wanted: TypeAlias = Mapping[str, Collection[str]]
+"""The names of some series, by twin."""
+
+_ASKED_MAX: Final = 1_000
+_COLLECTIONS_MAX: Final = 2_000
+_SERIES_MAX: Final = 1_000_000
+_ROUNDS_MAX: Final = 32
+
+
+class Binding(NamedTuple):
+    """A `BindingWriteTerms` with its number and its collection's id."""
+
+    number: int
+    collection: str
+    owner: str
+    readers: tuple[str, ...]
+    keep_days: int
+    from_us: int
+    to_us: int
+    closed: bool
+    sold: bool
+    erased: int
+    reopened_us: int
+    model: str
+    refusal: str
+
+    @classmethod
+    def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
+        """Converts the message."""
+        terms = it.owner, tuple(it.readers), it.keep_days
+        rest = {name: getattr(it, name) for name in cls._fields[5:]}
+        return cls(number, collection_id(*terms), *terms, **rest)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class SeriesTerms:
+    """A `SeriesWriteTerms`. The twins of a plant share one object for each series."""
+
+    name: str
+    is_private: bool
+    number: int
+    bindings: tuple[Binding, ...]
+    next: Binding | None
+    manages: bool
+    restricted: bool
+    has_public: bool
+
+    @property
+    def latest(self) -> Binding | None:
+        """The current binding, or else the one that was current last."""
+        return max(reversed(self.bindings), key=lambda each: each.to_us, default=None)
+
+    def gone(self, time_us: int, after_height: int = 0) -> list[range]:
+        """Returns the periods that have expired at a time, or were erased above a height."""
+        periods = []
+        for each in self.bindings:
+            if each.erased > after_height:
+                periods.append(range(each.from_us, each.to_us))
+            elif not each.closed:
+                kept_us = first_kept_day(each.keep_days, time_us) * DAY_US
+                periods.append(range(each.from_us, min(each.to_us, kept_us)))
+        # Nobody has agreed to the readings between an erasure and the next binding either.
+        for each, following in zip_longest(self.bindings, self.bindings[1:]):
+            if each.erased > after_height and not each.sold:
+                end_us = following.reopened_us if following else CALENDAR_END_US
+                periods.append(range(each.to_us, end_us))
+        return [*filter(None, periods)]
+
+
+@lru_cache(16_384)
+def _series_terms(name: str, raw: bytes) -> SeriesTerms:
+    it = pb.SeriesWriteTerms.FromString(raw)
+    bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
+    following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
+    standing = it.manages, it.restricted, it.has_public
+    return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing)
+
+
+@dataclass(slots=True)
+class KnownTwin:
+    """A twin's number, when its next access rule expires, and the series that were asked for."""
+
+    number: int = 0
+    until_us: int = CALENDAR_END_US
+    series: dict[str, SeriesTerms] = field(default_factory=dict)
+
+
+class KnownTerms:
+    """The terms of one writer, for one task at a time.
+
+    Attributes:
+        twins: The terms by twin. They hold until the next `refresh`.
+        height: Their height.
+        time_us: The earliest time of the next block.
+        subjects: The readers that would stand for the writer.
+        models: The registered models that the terms name.
+        unsettled: The series without a current binding that takes this writer's samples. No
+            collection reports their changes, so they are read every time.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        seconds: float | None,
+        co_authors: Sequence[str] = (),
+        *,
+        binds: bool = False,
+        corrects: bool = False,
+    ) -> None:
+        self._session, self._seconds = session, seconds
+        self._question = pb.GetWriteTermsRequest(
+            binds=binds, corrects=corrects, co_authors=co_authors
+        )
+        self.height: int = 0
+        self.time_us: int = 0
+        self.subjects: Sequence[str] = ()
+        self._forget_all()
+
+    def _forget_all(self) -> None:
+        self.twins: dict[str, KnownTwin] = {}
+        self.models: set[str] = set()
+        self.unsettled: set[tuple[str, str]] = set()
+        self._ids: dict[int, str] = {}
+        self._collections = set[str]()
+        self._count = 0
+
+    async def refresh(self, wanted: Wanted) -> None:
+        """Has the terms of some series include all that was acknowledged before."""
+        if self._count > _SERIES_MAX:
+            self._forget_all()
+        for twin_id, name in self.unsettled:
+            if twin := self.twins.get(twin_id):
+                twin.series.pop(name, None)
+                if not twin.series:
+                    del self.twins[twin_id]
+        self.unsettled = set()
+        for _ in range(_ROUNDS_MAX):
+            outdated = [await self._ask(each) for each in [*self._missing(wanted)] or [[]]]
+            if not (any(outdated) and next(self._missing(wanted), None)):
+                return
+        raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
+
+    def _missing(self, wanted: Wanted) -> Iterator[list[pb.NamedSeries]]:
+        page, count, now_us = list[pb.NamedSeries](), 0, self._session.time.now_us
+        for twin_id, series in wanted.items():
+            if (twin := self.twins.get(twin_id)) and twin.until_us <= now_us:
+                twin = self.twins[twin_id] = KnownTwin()
+            missing = [it for it in series if it not in twin.series] if twin else [*series]
+            while missing:
+                page.append(pb.NamedSeries(twin_id=twin_id, series=missing[: _ASKED_MAX - count]))
+                missing, count = missing[_ASKED_MAX - count :], count + len(page[-1].series)
+                if count == _ASKED_MAX:
+                    yield page
+                    page, count = [], 0
+        if page:
+            yield page
+
+    async def _ask(self, twins: list[pb.NamedSeries]) -> bool:
+        """Reads some series, and returns whether others turned out to be outdated."""
+        collections = sorted(self._collections)
+        answers = [
+            await self._answer(
+                [] if start else twins, collections[start : start + _COLLECTIONS_MAX]
+            )
+            for start in range(0, max(len(collections), 1), _COLLECTIONS_MAX)
+        ]
+        first, has_outdated = answers[0], self._drop_changed(answers[:1])
+        self.height, self.time_us, self.subjects = first.height, first.time_us, first.subjects[:]
+        for named, terms in zip(twins, first.twins, strict=True):
+            self._note(named, terms)
+        return self._drop_changed(answers[1:]) or has_outdated
+
+    def _drop_changed(self, answers: Sequence[pb.GetWriteTermsResponse]) -> bool:
+        count = len(self.twins)
+        for answer in answers:
+            if answer.all_changed:
+                self._forget_all()
+            for number in answer.changed:
+                self.twins.pop(self._ids.pop(number, ""), None)
+        return len(self.twins) < count
+
+    async def _answer(
+        self, twins: list[pb.NamedSeries], collections: list[str]
+    ) -> pb.GetWriteTermsResponse:
+        request = pb.GetWriteTermsRequest(twins=twins, collections=collections, since=self.height)
+        request.MergeFrom(self._question)
+
+        async def call(node: RemoteNode, seconds: float) -> pb.GetWriteTermsResponse:
+            answer = await node.segments.GetWriteTerms(request, timeout=seconds)
+            sizes = [len(each.series) for each in answer.twins]
+            if answer.height < self.height or sizes != [len(each.series) for each in twins]:
+                raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
+            return answer
+
+        answers = await trusted_answers(self._session, call, _substance, self._seconds)
+        answers[0].height = min(each.height for each in answers)
+        answers[0].time_us = min(each.time_us for each in answers)
+        return answers[0]
+
+    def _note(self, named: pb.NamedSeries, answer: pb.TwinWriteTerms) -> None:
+        twin = self.twins.setdefault(twin_id := named.twin_id, KnownTwin())
+        twin.number = answer.number or twin.number
+        twin.until_us = min(twin.until_us, answer.until_us or CALENDAR_END_US)
+        self._ids[twin.number] = twin_id
+        for name, message in zip(named.series, answer.series, strict=True):
+            terms = _series_terms(name, message.SerializeToString())
+            twin.series[terms.name], latest = terms, terms.latest
+            self._collections.update(each.collection for each in terms.bindings)
+            self.models.update(it.model for it in (*terms.bindings, terms.next) if it and it.model)
+            if terms.next or latest is None or latest.refusal:
+                self.unsettled.add((twin_id, name))
+            else:
+                self._count += 1
+
+
+def _substance(answer: pb.GetWriteTermsResponse) -> bytes:
+    copy = pb.GetWriteTermsResponse.FromString(answer.SerializeToString())
+    copy.height = copy.time_us = 0
+    return copy.SerializeToString()
+
+
+async def private_among(
+    session: Session, series: Collection[tuple[str, str]], seconds: float | None
+) -> set[tuple[str, str]]:
+    """Returns those of some series, each with its twin, that take no public samples."""
+    known = KnownTerms(session, seconds)
+    await known.refresh(by_twin(series))
+    return {it for it in series if known.twins[it[0]].series[it[1]].is_private}
+
+
+def by_twin(series: Collection[tuple[str, str]]) -> Wanted:
+    """Groups distinct series, each given with its twin."""
+    wanted: dict[str, list[str]] = {}
+    for twin_id, name in series:
+        wanted.setdefault(twin_id, []).append(name)
+    return wanted

@@ -1,0 +1,199 @@
+"""Tells a writer what ``segments.judge`` will ask of its samples, though it may not read them."""
+
+from functools import cached_property
+from itertools import takewhile
+from typing import Final
+
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.segments.judge import expiries_us
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.twins.access import KEEPERS
+from twinledger.twins.access_rules import Permission, subjects_of
+from twinledger.twins.fleets import load_access
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.operations.guard import Guard
+from twinledger.twins.private.bindings import SeriesBinding, find_private_series, find_private_twin
+from twinledger.twins.private.collections import changes, find_collection
+from twinledger.twins.private.defaults import find_default
+from twinledger.twins.private.terms import fleet_changed, terms_before
+from twinledger.twins.reading import find_twin
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.twins.state_keys import series_key, series_leaf_key
+from twinledger.v1 import write_terms_pb2 as pb
+
+_ASKED_MAX: Final = 2_000
+_CHANGES_MAX: Final = 4_096
+_ANY_RIGHT: Final = (Permission.WRITE, Permission.READ, Permission.CORRECT, Permission.ADMINISTER)
+
+
+class WriteTerms:
+    """Answers one request from one state.
+
+    Attributes:
+        times_us: The earliest time of the next block, and the present.
+    """
+
+    def __init__(
+        self,
+        state: ChainReader,
+        request: pb.GetWriteTermsRequest,
+        caller: IdentityRecord,
+        now_us: int,
+    ) -> None:
+        limits, count = load_consortium(state).limits, sum(len(it.series) for it in request.twins)
+        if max(count, len(request.twins), len(request.collections)) > _ASKED_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {_ASKED_MAX:,} series and collections")
+        if len(request.co_authors) >= limits.max_authors:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {limits.max_authors} authors")
+        self.state, self.request, self.height = state, request, state.applied_height or 0
+        others = (find_identity(state, names.identity(each)) for each in request.co_authors)
+        self.authors = (caller, *filter(None, others))
+        block_us = state.header(self.height).time_us
+        self.times_us = max(block_us, now_us - limits.max_clock_lead_us), max(block_us, now_us)
+
+    def answer(self) -> pb.GetWriteTermsResponse:
+        """Returns the answer."""
+        caller, changed = self.authors[0], self._changed()
+        return pb.GetWriteTermsResponse(
+            height=self.height,
+            time_us=self.times_us[0],
+            twins=map(self._of_twin, self.request.twins),
+            changed=sorted(set(changed or ())),
+            all_changed=changed is None,
+            subjects=subjects_of(caller.identity, caller.role),
+        )
+
+    def _changed(self) -> list[int] | None:
+        since, changed = self.request.since, []
+        for name in self.request.collections:
+            if collection := find_collection(self.state, name):
+                newest = changes(self.state, name, range(collection.revision, 0, -1)[:_CHANGES_MAX])
+                changed += [each.twin for each in takewhile(lambda it: it.height > since, newest)]
+                if (
+                    len(changed) >= _CHANGES_MAX
+                    or fleet_changed(self.state, collection.owner) > since
+                ):
+                    return None
+        return changed
+
+    def _of_twin(self, named: pb.NamedSeries) -> pb.TwinWriteTerms:
+        series = [names.path(each, PATH_DEPTH_MAX) for each in named.series]
+        if twin := find_twin(self.state, names.twin_id(named.twin_id)):
+            return _Twin(self, twin).terms(series)
+        absent = pb.BindingWriteTerms(to_us=CALENDAR_END_US, refusal=Code.TWIN_NOT_FOUND)
+        terms = pb.SeriesWriteTerms(next=absent if self.request.binds else None)
+        return pb.TwinWriteTerms(series=[terms] * len(series))
+
+
+class _Twin:
+    """The records that the series of one twin share."""
+
+    def __init__(self, asked: WriteTerms, twin: TwinRecord) -> None:
+        self._asked, self._twin = asked, twin
+        self._private = find_private_twin(asked.state, twin.twin_id)
+        self._default = find_default(asked.state, twin.owner, twin.model)
+        self._guards: dict[int, list[Guard]] = {}
+        self._expiries_us: list[int] = []
+        self._is_shown = False
+
+    @cached_property
+    def _next(self) -> SeriesBinding:
+        default = self._default
+        readers, keep_days = (default.readers, default.keep_days) if default else ((), 0)
+        return SeriesBinding(self._twin.owner, readers, keep_days, 0, CALENDAR_END_US, 0)
+
+    def terms(self, series: list[names.PropertyPath]) -> pb.TwinWriteTerms:
+        answer = pb.TwinWriteTerms(series=[*map(self._of_series, series)])
+        if self._is_shown:
+            answer.number = self._private.number if self._private else 0
+            answer.until_us = min(self._expiries_us, default=0)
+        return answer
+
+    def _of_series(self, series: names.PropertyPath) -> pb.SeriesWriteTerms:
+        state, twin_id, path = self._asked.state, self._twin.twin_id, series_leaf_key(series)
+        record = find_private_series(state, twin_id, series) if self._private else None
+        terms = pb.SeriesWriteTerms(is_private=bool(record or self._default))
+        if not (terms.is_private or self._asked.request.binds):
+            return terms
+        previous = None
+        for each in record.bindings if record else ():
+            terms.bindings.append(self._of_binding(each, path))
+            if previous and previous.erased and not previous.sold:
+                with suppress_codes(Code.PRUNED, Code.BLOCK_NOT_FOUND):
+                    terms.bindings[-1].reopened_us = state.header(each.begun).time_us
+            previous = each
+        terms.number = record.number if record else 0
+        if not (record and record.current):
+            terms.next.CopyFrom(self._of_binding(self._next, path))
+            terms.next.from_us = record.latest.to_us if record else 0
+        if terms.next.owner:
+            terms.manages = self._manages(path)
+            terms.restricted = bool(self._private and self._private.restricted)
+            terms.has_public = state.get(series_key(twin_id, series)) is not None
+        return terms
+
+    def _of_binding(self, it: SeriesBinding, path: str) -> pb.BindingWriteTerms:
+        """Even a writer who has lost its rights learns which of its readings it must destroy."""
+        terms = pb.BindingWriteTerms(
+            keep_days=it.keep_days,
+            from_us=it.from_us,
+            to_us=it.to_us,
+            closed=bool(it.closed),
+            sold=bool(it.sold),
+            erased=it.erased,
+            refusal=Code.ACCESS_DENIED,
+        )
+        guards, caller = self._guards_of(it), self._asked.authors[0]
+        # A buyer's gateway may name the readers of the seller's binding.
+        accesses = guards[0].access, self._guards_of(self._next)[0].access
+        if any(
+            each.decide(caller, right, path).allowed for each in accesses for right in _ANY_RIGHT
+        ):
+            model, self._is_shown = guards[0].twin.model, True
+            terms.owner, terms.refusal = it.owner, self._refusal(guards, path)
+            terms.model = model if model.startswith(CHECKED_PREFIX) else ""
+            terms.readers.extend(it.readers)
+        return terms
+
+    def _guards_of(self, binding: SeriesBinding) -> list[Guard]:
+        """Returns a guard for each set of access rules under which the next block may fall."""
+        if binding.sold not in self._guards:
+            asked, (first_us, now_us) = self._asked, self._asked.times_us
+            terms = terms_before(asked.state, self._twin.twin_id, binding, asked.height + 1)
+            borders_us = expiries_us(terms)
+            self._expiries_us += [each for each in borders_us if each > now_us]
+            self._guards[binding.sold] = [
+                Guard(
+                    terms.twin, load_access(terms, terms.twin, at), asked.authors, rebuilding=False
+                )
+                for at in sorted({first_us, *(it for it in borders_us if first_us < it <= now_us)})
+            ]
+        return self._guards[binding.sold]
+
+    def _refusal(self, guards: list[Guard], path: str) -> str:
+        if guards[0].twin.retired:
+            return Code.TWIN_RETIRED
+        permission = Permission.CORRECT if self._asked.request.corrects else Permission.WRITE
+        try:
+            for guard in guards:
+                guard.require(permission, [path], None)
+        except LedgerError as error:
+            return error.code
+        return ""
+
+    def _manages(self, path: str) -> bool:
+        decide = self._guards_of(self._next)[-1].access.decide
+        return any(
+            decide(each, Permission.ADMINISTER, path).allowed
+            or (
+                each.role in KEEPERS
+                and each.member == self._twin.owner
+                and decide(each, Permission.WRITE, path).allowed
+            )
+            for each in self._asked.authors
+        )
