@@ -1,4 +1,4 @@
-"""A node refuses a client of protocol 1 exactly the answers that need protocol 2.
+"""A node refuses an older client exactly the answers that need a newer protocol.
 
 The client is today's, naming an older protocol. ``releases/test_protocol_2.py`` has the real one.
 """
@@ -12,10 +12,20 @@ import pytest
 
 from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import Identity, LedgerError, Profile, connect, connect_sync, operations
+from twinledger.client import (
+    Identity,
+    LedgerError,
+    Profile,
+    Role,
+    connect,
+    connect_sync,
+    operations,
+    proofs,
+)
 from twinledger.client.connection.warning import redirected
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
+from twinledger.testing import TestLedger
 
 HOUR = (HOUR_US, HOUR_US + 3_600_000_000)
 NEW_ANSWERS: dict[str, Callable[[Any], object]] = {
@@ -81,3 +91,41 @@ def test_it_is_told_to_upgrade_for_what_a_newer_client_gets(
 def test_a_protocol_that_is_no_number_is_refused(options, monkeypatch):
     with pytest.raises(LedgerError, match="such as 2"), naming("two", monkeypatch, **options):
         pass
+
+
+@pytest.fixture(scope="module")
+def with_private_series() -> Iterator[TestLedger]:
+    with TestLedger(["utility"], protocol=3) as net, redirected(lambda _: None):
+        net.admit("utility/meter", Role.DEVICE)
+        ledger, samples = net.client(), [(HOUR_US, 7)]
+        ledger.twins.create("patient")
+        ledger.twins.record("patient", {"heart/pulse": samples, "battery": samples})
+        ledger.access.grant("patient", "identity:utility/meter", ["read"], path="telemetry/battery")
+        bind = operations.bind_series("patient", ["heart/pulse"], ["member:utility"])
+        ledger.submit(bind, certified=True)
+        yield net
+
+
+@pytest.mark.parametrize("verify", [True, False])
+@pytest.mark.parametrize("protocol", ["1", "2"])
+def test_it_gets_no_stale_figure_of_a_private_series(
+    with_private_series: TestLedger, monkeypatch, protocol: str, verify: bool
+):
+    options = {"profile": with_private_series.profile_file(), "verify": verify}
+    with naming(protocol, monkeypatch, **options) as ledger:
+        assert ledger.prove(proofs.totals("patient", "battery", *HOUR))
+        for read in (
+            lambda: ledger.twins.get("patient"),
+            lambda: ledger.twins.totals("patient", "heart/pulse", *HOUR),
+            lambda: ledger.prove(proofs.state([b"totals/patient/heart/pulse/2026-03"])),
+            lambda: [*ledger.twins.history("patient", after_version=4)],
+            lambda: ledger.block(ledger.head().height),
+        ):
+            with pytest.raises(LedgerError, match=r"needs protocol 3.*upgrade this client"):
+                read()
+
+
+def test_a_refusal_names_no_hidden_series(with_private_series: TestLedger, monkeypatch):
+    profile = with_private_series.profile_file("utility/meter")
+    with naming("2", monkeypatch, profile=profile) as ledger:
+        assert [each.name for each in ledger.twins.get("patient").series] == ["battery"]

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION, load_protocol
+from twinledger.consortium.governance.protocol import NEWEST_VERSION, load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
@@ -207,14 +207,22 @@ class Caller:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether the ledger runs under a protocol that it does not understand.
+        """Whether the ledger has protocol 2 or a later one, and it understands only protocol 1.
 
         Ask after reading: the answer can only change from False to True.
         """
-        if self.protocol >= STABLE_VERSION:
+        return self._lacks(2)
+
+    @property
+    def lacks_protocol_3(self) -> bool:
+        """The same for protocol 3."""
+        return self._lacks(3)
+
+    def _lacks(self, version: int) -> bool:
+        if self.protocol >= version:
             return False
         chain = self._authenticator.chain
-        return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) > self.protocol
+        return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) >= version
 
     @property
     def sender(self) -> CallSender:

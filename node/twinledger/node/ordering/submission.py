@@ -48,6 +48,8 @@ _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
 
 Locations = dict[TransactionId, Location]
+Veto = Callable[[Transaction], LedgerError | None]
+"""Returns a refusal that depends on who submits a transaction."""
 
 
 class Locating:
@@ -217,7 +219,11 @@ class Submission:
         return self.preparation.awaited(self.preparation.start(raws, caller))
 
     async def submit(
-        self, raws: Sequence[bytes], caller: Account, reserved: Sequence[int] = ()
+        self,
+        raws: Sequence[bytes],
+        caller: Account,
+        reserved: Sequence[int] = (),
+        veto: Veto | None = None,
     ) -> list[_Submitted]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
@@ -231,7 +237,7 @@ class Submission:
         try:
             prepared = await self.preparation.prepared(raws, caller)
             async with self._locating.following(_expiries(prepared), caller.party) as locations:
-                statuses = await self._submit_all(prepared, locations, caller, held)
+                statuses = await self._submit_all(prepared, locations, caller, held, veto)
         finally:
             self.pool.release(caller, sum(held))
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
@@ -244,11 +250,19 @@ class Submission:
         return statuses
 
     async def _submit_all(
-        self, prepared: Sequence[Prepared], locations: Locations, caller: Account, held: deque[int]
+        self,
+        prepared: Sequence[Prepared],
+        locations: Locations,
+        caller: Account,
+        held: deque[int],
+        veto: Veto | None,
     ) -> list[_Submitted]:
         """Admits transactions, some in each turn of the loop, and releases their `held` parts."""
         statuses, screened_at = list[_Submitted](), self.screening.progress
         exposing = await self.screening.refusals(_new(prepared, locations), caller.party)
+        if veto is not None:
+            new = map(_parsed, _new(prepared, locations))
+            exposing = {it.id: refusal for it in new if (refusal := veto(it))} | exposing
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):

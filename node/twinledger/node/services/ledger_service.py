@@ -22,7 +22,7 @@ from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
 from twinledger.node.segments.reading.source import ReadableFiles, SeriesReads
-from twinledger.node.services import older_clients
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, render_status
@@ -67,7 +67,7 @@ class LedgerService:
             await outcomes.admit()
             _, transaction_id, outcome = await outcomes.next()
         if isinstance(outcome, LedgerError):
-            raise older_clients.known_error(outcome, caller.protocol)
+            raise before_protocol_3.known_error(outcome, caller.protocol)
         return pb.SubmitResponse(status=self._status(caller, transaction_id, outcome))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
@@ -92,10 +92,12 @@ class LedgerService:
     def _outcomes(self, caller: Caller) -> Outcomes:
         """Returns a collector of outcomes. It reads stored ones in the caller's turn."""
         run, sender = self.readers.run, caller.sender
+        misreads_rules = caller.lacks_protocol_3 and not caller.is_outdated
         return Outcomes(
             self.submission,
             lambda locations: run(sender, settled, self.chain, locations),
             Account(sender.party, sender.caller),
+            before_protocol_3.refuse_first_edition if misreads_rules else None,
         )
 
     async def _read_stream(
@@ -118,7 +120,13 @@ class LedgerService:
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
         """Returns what a transaction would do. It is a read, with the turns and limits of one."""
         with self.chain.snapshot() as state:
-            response = simulate(request, visibility_of(caller, state), self.chain_id)
+            visibility = visibility_of(caller, state)
+            try:
+                response = simulate(request, visibility, self.chain_id)
+            except LedgerError as error:
+                raise before_protocol_3.known_error(error, caller.protocol) from None
+            for twin in response.before if caller.lacks_protocol_3 else ():
+                before_protocol_3.check_twin(visibility, twin.twin_id)
         for twin in (*response.before, *response.after) if caller.is_outdated else ():
             older_clients.check_twin(twin)
         return response
@@ -136,6 +144,8 @@ class LedgerService:
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
             status = None  # its receipt names twins that the caller may not be allowed to see
         message = self._status(caller, transaction_id, status)
+        if caller.lacks_protocol_3:
+            before_protocol_3.check_events(message.receipt.events)
         if caller.is_outdated:
             older_clients.check_events(message.receipt.events)
         return pb.GetTransactionResponse(status=message)
@@ -255,6 +265,9 @@ class LedgerService:
         if height > self.notifier.height:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.notifier.height}")
         message = block_message(self.chain.block(height))
+        if caller.lacks_protocol_3:
+            before_protocol_3.check_transactions(message.transactions)
+            before_protocol_3.check_events(it for each in message.receipts for it in each.events)
         if caller.is_outdated:
             older_clients.check_transactions(message.transactions)
         return message
@@ -267,7 +280,7 @@ class LedgerService:
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
                 if outcome not in errors:
-                    known = older_clients.known_error(outcome, caller.protocol)
+                    known = before_protocol_3.known_error(outcome, caller.protocol)
                     errors[outcome] = error_message(known)
                 add(sequence=sequence, error=errors[outcome])
             else:

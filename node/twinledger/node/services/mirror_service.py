@@ -24,7 +24,7 @@ from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.submission import Outcome
-from twinledger.node.services import older_clients
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.snapshots.archive import Archive
 from twinledger.storage.chain.changed_records import read_part
 from twinledger.storage.chain.reader import ChainReader
@@ -81,7 +81,7 @@ class MirrorService:
             newest = min(self.notifier.certified_height, self.notifier.height)
             _require_protocol(caller)
             message, position = await self.readers.run(
-                caller.sender, self._next_blocks, position, newest, self.heads.certificate
+                caller.sender, self._next_blocks, position, newest, self.heads.certificate, caller
             )
             yield message
             if position.height > newest:
@@ -90,12 +90,14 @@ class MirrorService:
             await self.notifier.certified(position.height, hurry=False)
 
     def _next_blocks(
-        self, position: _Position, newest: int, certificate: Certificate | None
+        self, position: _Position, newest: int, certificate: Certificate | None, caller: Caller
     ) -> tuple[bytes, _Position]:
         """Returns the message that begins at a position, and the position after it."""
         message = pb.StreamCertifiedBlocksResponse(certified_height=max(newest, 0))
         with self.chain.snapshot() as chain:
             position = _add_blocks(message, chain, position, newest)
+            if caller.lacks_protocol_3:
+                before_protocol_3.check_mirror(chain, message.parts)
         if certificate is not None and position == _Position(certificate.checkpoint.size):
             message.checkpoint = _signed_checkpoint(certificate, self.log_key)
         return serialized(message), position
@@ -128,6 +130,8 @@ class MirrorService:
             async with asyncio.timeout(STATE_STREAM_S):
                 with share, self._state_streams, self.chain.snapshot() as state:
                     _require_protocol(caller)
+                    if caller.lacks_protocol_3:
+                        await self.readers.run(caller.sender, before_protocol_3.check_mirror, state)
                     state.release_past()
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""

@@ -45,7 +45,6 @@ from twinledger.twins.series.totals import TOTALS, PeriodRecord
 from twinledger.v1 import block_pb2, operation_pb2, transaction_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
-_THIRD: Final = 3
 _READABLE_KINDS: Final = frozenset({"update_twin", "propose"})
 """Their new fields, a condition and a reason, do not change what the operation did."""
 _NEW_STATE: Final = (
@@ -59,21 +58,13 @@ _NEW_EVENTS: Final = frozenset(
 _IDENTITIES: Final = identity_key(IdentityName(""))
 
 
-def refusal(reason: str) -> LedgerError:
-    """Returns the error for an answer that needs protocol 2."""
+def refusal(reason: str, version: int = 2) -> LedgerError:
+    """Returns the error for an answer that needs a newer protocol."""
     return LedgerError(
         Code.PROTOCOL_UNKNOWN,
-        f"{reason}, which needs protocol 2. The node is fine: upgrade this client (one that is not"
-        f" twinledger sends the metadata {PROTOCOL_METADATA_KEY}: 2)",
+        f"{reason}, which needs protocol {version}. The node is fine: upgrade this client (one that"
+        f" is not twinledger sends the metadata {PROTOCOL_METADATA_KEY}: {version})",
     )
-
-
-def known_error(error: LedgerError, protocol: int) -> LedgerError:
-    """Returns a transaction's refusal under a code that a client of this version knows."""
-    if protocol < _THIRD and error.code is Code.ALLOWANCE_USED:
-        detail = f"its daily allowance is used: {error.detail}"
-        return LedgerError(Code.RATE_LIMITED, detail, error.retry_after_us)
-    return error
 
 
 def check_twin(twin: pb.Twin) -> None:

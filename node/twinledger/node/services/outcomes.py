@@ -25,6 +25,7 @@ from twinledger.node.ordering.submission import (
     Settled,
     Submission,
     SubmissionStatus,
+    Veto,
     Waiting,
 )
 from twinledger.proofs.building.sources import Location
@@ -52,7 +53,10 @@ MESSAGE_PARTS: Final = 600
 class Outcomes:
     """Collects the outcomes of one call's transactions; forgets them when the call ends."""
 
-    def __init__(self, submission: Submission, settle: Settle, caller: Account) -> None:
+    def __init__(
+        self, submission: Submission, settle: Settle, caller: Account, veto: Veto | None = None
+    ) -> None:
+        self._veto = veto
         self._submission = submission
         self._notifier = submission.notifier
         self._settle = settle
@@ -134,7 +138,7 @@ class Outcomes:
     async def _admit_piece(self, count: int) -> None:
         piece = [self._offered.popleft() for _ in range(count)]
         sequences, raws, stages, parts = zip(*piece, strict=True)
-        statuses = await self._submission.submit(raws, self._caller, parts)
+        statuses = await self._submission.submit(raws, self._caller, parts, self._veto)
         for sequence, wait_for, (transaction_id, status) in zip(
             sequences, stages, statuses, strict=True
         ):

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from typing import cast
 
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
@@ -12,7 +13,7 @@ from twinledger.node.calls.readers import read_each
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.segments.reading.pages import series_page
 from twinledger.node.segments.reading.source import ReadableFiles
-from twinledger.node.services import older_clients
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
@@ -24,6 +25,7 @@ from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.store import ChainStore
+from twinledger.twins.visibility import Visibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -149,6 +151,10 @@ class Proving:
 def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
     """Returns a claim that the caller may have, and understands."""
     claim = permitted.claim(kind, request)
+    if caller.lacks_protocol_3:
+        visibility = cast("Visibility[ChainReader]", permitted.visibility.visibility)
+        before_protocol_3.check_request(visibility, kind, request)
+        before_protocol_3.check_claim(visibility, claim)
     if caller.is_outdated:
         older_clients.check_claim(claim, permitted.builder, caller.now_us())
     return claim

@@ -19,7 +19,7 @@ from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, Audience, page_size, rpc
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
-from twinledger.node.services import older_clients
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.rendering import (
     fleet_rule_message,
     permission_number,
@@ -175,6 +175,10 @@ class TwinService:
             twin = visibility.load(names.twin_id(request.twin_id))
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
             readable = [visibility.update(update) for update in updates]
+            if caller.lacks_protocol_3:
+                before_protocol_3.check_twin(visibility, twin.twin_id)
+                for update in readable:
+                    before_protocol_3.check_operation(update.operation)
             for update in readable if caller.is_outdated else ():
                 older_clients.check_update(update)
             return pb.GetHistoryResponse(
@@ -197,6 +201,8 @@ class TwinService:
             if not visibility.reads_series(visibility.load(twin_id).twin_id, name):
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
+            if caller.lacks_protocol_3:
+                before_protocol_3.check_series(visibility, twin_id, name)
             is_private = state.get(private_series_key(twin_id, name)) is not None
             if is_private and not request.public_part:
                 raise LedgerError(Code.SERIES_IS_PRIVATE, f"{name} of {twin_id}")
@@ -219,6 +225,8 @@ class TwinService:
             raise LedgerError(Code.BAD_REQUEST, f"at most {_MAX_WATCHED} twins; use a prefix")
         clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
         position = self._start(request)
+        if caller.lacks_protocol_3:
+            await self.readers.run(caller.sender, self._check_watched, request.twin_ids, caller)
         with self.watchers.watching(request.twin_ids, request.prefix) as watcher:
             while True:
                 newest = self.notifier.height
@@ -237,6 +245,11 @@ class TwinService:
                 if position.height > newest:
                     updated_at = await watcher.updated(self.cursor_every_s)
                     position = _Position(updated_at or self.notifier.height + 1)
+
+    def _check_watched(self, twin_ids: Iterable[str], caller: Caller) -> None:
+        with self.chain.snapshot() as state:
+            for twin_id in twin_ids:
+                before_protocol_3.check_twin(visibility_of(caller, state), twin_id)
 
     def _next(
         self, watcher: Watcher, caller: Caller, position: _Position, newest: int
@@ -263,10 +276,13 @@ class TwinService:
         parts = list[bytes]()
         with self.chain.snapshot() as state:
             visibility, is_outdated = visibility_of(caller, state), caller.is_outdated
+            lacks_protocol_3 = caller.lacks_protocol_3
             for update, raw in updates:
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
                 readable = visibility.update(update)
+                if lacks_protocol_3:
+                    before_protocol_3.check_operation(readable.operation)
                 if is_outdated:
                     older_clients.check_update(readable)
                 if readable is update:
@@ -364,6 +380,8 @@ def _read_twin(
     else:
         message = _visible_twin(visibility, state, twin)
         response = pb.GetTwinResponse(twin=message, height=state.applied_height or 0)
+    if caller.lacks_protocol_3:
+        before_protocol_3.check_twin(visibility, twin.twin_id)
     if caller.is_outdated:
         older_clients.check_twin(response.twin)
     return serialized(response)

@@ -1,0 +1,125 @@
+"""Under protocol 3, a release's programs do what needs nothing new, and are refused the rest."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from tests.support.cli.user import until
+from tests.support.releases.programs import Program, program
+from twinledger.client import Role, proofs
+from twinledger.client import operations as op
+from twinledger.client.connection.warning import redirected
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.testing import TestLedger
+
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
+
+MARCH = "--from 2026-03-01T00:00Z --to 2026-03-02T00:00Z"
+BOTH_READS = pytest.mark.parametrize("how", ["", "--unverified"])
+OF_1_1_0 = pytest.mark.parametrize("release", ["1.1.0"], indirect=True)
+
+
+class Site(NamedTuple):
+    net: TestLedger
+    old: Program
+    folder: Path
+
+    def attempt(self, line: str) -> tuple[int, str]:
+        code, *texts = self.old.call("command", f"{line} --profile {self.net.profile_file()}")
+        return code, "".join(texts)
+
+    def run(self, *lines: str) -> str:
+        for line in lines:
+            code, output = self.attempt(line)
+            assert code == 0, (line, output)
+        return output
+
+    def bind(self, *series: str) -> int:
+        with redirected(lambda _: None):
+            bind = op.bind_series("patient", series, ["member:utility"])
+            return self.net.client().submit(bind, certified=True).height
+
+
+@pytest.fixture(scope="module")
+def site(release, tmp_path_factory) -> Iterator[Site]:
+    folder = tmp_path_factory.mktemp("preview")
+    with TestLedger(["utility"], protocol=3) as net, program(release, folder) as old:
+        site = Site(net, old, folder)
+        (folder / "a.csv").write_text("2026-03-01T08:00Z,20\n")
+        site.run("twin create plain a=1", "twin create patient a=1")
+        series = ("plain pulse", "patient pulse", "patient battery")
+        site.run(*(f"twin record {each} --csv a.csv" for each in series))
+        plan = net.client().consortium().plan(ChangeRules((), (("daily_bytes", 1 << 30),)))
+        net.client().submit(op.propose(plan.ground, plan.change))
+        site.bind("pulse", "sugar")
+        yield site
+
+
+@BOTH_READS
+def test_a_released_client_does_what_needs_nothing_new(site: Site, how: str):
+    lines = (
+        *("twin get plain", "twin history plain", "twin samples plain pulse", "twin list"),
+        *(f"twin totals {each} {MARCH} --hourly" for each in ("plain pulse", "patient battery")),
+        *("twin set patient a=2", "twin record patient battery 5", "access list patient"),
+        *("consortium show", "consortium proposals", "identity list", "rule list", "block get 3"),
+    )
+    site.run(*(f"{line} {how}" for line in lines))
+
+
+@BOTH_READS
+def test_a_released_client_is_told_to_upgrade_for_a_private_series(site: Site, how: str):
+    answers = {}
+    for line in (
+        *(f"twin totals patient {each} {MARCH}" for each in ("pulse", "sugar", "sugar --hourly")),
+        *(f"twin samples patient {each}" for each in ("pulse", "sugar", f"sugar {MARCH}")),
+        *("twin get patient", "twin history patient", "twin prove patient --out x.proof"),
+        "twin watch patient",
+        f"block get {site.bind(f'more{len(how)}')}",
+    ):
+        code, output = site.attempt(f"{line} {how}")
+        answers[line] = (code == 1 and "needs protocol 3" in output) or output
+    assert answers == dict.fromkeys(answers, True)
+
+
+def test_its_samples_for_a_private_series_reach_no_block(site: Site):
+    height = site.net.client().linearize()
+    output = site.attempt("twin record patient pulse 72")[1]
+    assert "PROPERTY_IS_PRIVATE" in output
+    assert "upgrade this client" in output
+    assert site.net.client().linearize() == height
+
+
+def test_a_released_verifier_accepts_a_plain_twin_and_no_private_one(site: Site):
+    ledger = site.net.client()
+    for twin in ("plain", "patient"):
+        ledger.prove(proofs.twin(twin)).save(site.folder / f"{twin}.proof")
+    chain = f"--chain-id {ledger.chain_id.hex()}"
+    site.old.run(f"verify plain.proof {chain}\n! verify patient.proof {chain}")
+
+
+@OF_1_1_0
+def test_no_rule_gets_the_first_edition_unasked(site: Site):
+    rule = 'rule hot for twin "plain" {} when a > 90 then raise hot\n'
+    (site.folder / "first.rule").write_text(rule.format(""))
+    (site.folder / "second.rule").write_text(rule.format("edition 2"))
+    assert 'add the line "edition 2"' in site.attempt("rule add first.rule")[1]
+    site.run("rule add second.rule")
+
+
+@OF_1_1_0
+def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: Path):
+    with TestLedger(["utility"], protocol=3) as net, program(release, tmp_path) as old:
+        net.admit("utility/mirror", Role.AUDITOR)
+        height = net.client().twins.create("patient").height
+
+        def status() -> dict:
+            return old.ask("mirror status --dir M")[1][0]
+
+        with old.mirror(f"--dir M --profile {net.profile_file('utility/mirror')}"):
+            until(lambda: status().get("height") == height, "the mirror to follow")
+            Site(net, old, tmp_path).bind("pulse")
+            until(lambda: "needs protocol 3" in json.dumps(status()), "its refusal")
+            assert status()["height"] == height
