@@ -6,6 +6,7 @@
     snapshots/...      the newest snapshots, if the log does not reach back to genesis
     blocks/INDEX       log entries from an index on, in the chunk format of snapshots
     behind             a height, and why the ledger may have been beyond it; absent if it was not
+    private/...        content with its keys, only on request (`content_backup`)
 
 Every file is written atomically and never changes, except that `behind` and the certificates are
 replaced by newer ones. The blocks are linked by their rolling hashes; only a snapshot bridges a

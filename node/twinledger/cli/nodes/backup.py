@@ -8,8 +8,9 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import (
+    print_answer,
     print_json,
     print_warnings,
     time_text,
@@ -18,6 +19,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.proofs.wording.phrases import plural
 
 _NOT_CERTIFIED = (
     "The node has no certified head from which a recovery could go on with these blocks. Repeat the"
@@ -26,12 +28,27 @@ _NOT_CERTIFIED = (
 _WHAT_TO_DO = (
     "Back up another node, or repeat this when the node has caught up. --allow-behind accepts it."
 )
+_CONTENT_SAVED = (
+    "{folder} holds {items} of private values, files and series, with their keys: keep it secret."
+    " What is erased from now on stays readable there until you repeat this backup, and in its"
+    " copies until you destroy them.\nTo restore it: {command}"
+)
+_CONTENT_LEFT = (
+    "The private content in this backup was not updated, and still has what was erased since it was"
+    " saved. Add --content."
+)
+_CONTENT_RESTORED = (
+    "Restored {items} of private values, files and series. Start the node: it serves none until it"
+    " has caught up, and destroys what was erased, was unshared or has expired since the backup."
+    " The backup itself still has that."
+)
 
 
 @exampled_command(
     example="""
 twinledger node backup node/data backup
 twinledger node backup --node utility-1 --profile admin.toml backup
+twinledger node backup --node utility-1 --profile admin.toml --content node/node.toml backup
 """,
 )
 @click.argument("paths", metavar="[DATA_DIR] OUT", nargs=-1, required=True, type=DIRECTORY)
@@ -39,11 +56,19 @@ twinledger node backup --node utility-1 --profile admin.toml backup
 @click.option(
     "--allow-behind", is_flag=True, help="Exit with 0 although the node may be behind the ledger."
 )
+@click.option(
+    "--content",
+    type=FILE,
+    metavar="NODE_TOML",
+    help="Also save the private values, files and series of this node, on its machine.",
+)
 @caller_options
 def backup(
+    *,
     paths: tuple[Path, ...],
     name: str | None,
     allow_behind: bool,
+    content: Path | None,
     devnet: Path | None,
     profile: Path | None,
     key: Path | None,
@@ -53,19 +78,21 @@ def backup(
     For a stopped node or a copy of its folder, give DATA_DIR and OUT. For a running node, give
     --node and OUT, and call as an admin or operator of its member.
 
-    OUT is a folder. Anyone can verify its content. It holds no keys, and nothing else that would
-    let a node vote or sign.
+    OUT is a folder. Anyone can verify its blocks. It holds nothing that would let a node vote or
+    sign. With --content, whoever can read OUT/private can read all that the node holds.
 
     If a running node has no leader or is behind it, its blocks are still saved, but the exit code
     is 1. A stopped node cannot tell whether the ledger has gone on.
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.maintenance.content_backup import PRIVATE, back_up_content, has_content
     from twinledger.maintenance.live_backup import back_up_running
+    from twinledger.node.configuration import load
 
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
-    out = paths[-1]
+    out, settings = paths[-1], load(content) if content else None
     with storage_errors():
         if name is None:
             height = write_backup(paths[0], out)
@@ -77,6 +104,11 @@ def backup(
         is_current = None if name is None else not saved.doubt
         warnings += doubt_warnings(out, _WHAT_TO_DO)
         about = {"current": is_current, "certified_at_us": saved.certified_at_us}
+        # After the blocks, so that it has all that they commit to.
+        if (count := back_up_content(settings, out) if settings else None) is not None:
+            about["content_items"] = count
+        elif has_content(out):
+            warnings.append(_CONTENT_LEFT)
     if wants_json():
         print_json({"backup": out, "height": height} | about | warnings_json(warnings))
     else:
@@ -84,6 +116,9 @@ def backup(
         click.echo(f"{out} holds the chain up to height {height}.")
         if name is None:
             click.echo(f"{_age_text(saved.certified_at_us)}The ledger may have gone on since.")
+        if count is not None:
+            items, command = plural(count, "item"), next_command(Step.RESTORE_CONTENT, backup=out)
+            click.echo(_CONTENT_SAVED.format(folder=out / PRIVATE, items=items, command=command))
     if is_current is False and not allow_behind:
         click.get_current_context().exit(1)
 
@@ -100,11 +135,22 @@ def _age_text(certified_at_us: int | None) -> str:
     return f"It was last certified at {time_text(certified_at_us)}. " if certified_at_us else ""
 
 
-@exampled_command(example="twinledger node restore backup --id utility-2 --dir node-2/data")
+@exampled_command(
+    example="""
+twinledger node restore backup --id utility-2 --dir node-2/data
+twinledger node restore backup --content node-2/node.toml
+"""
+)
 @click.argument("source", metavar="BACKUP", type=DIRECTORY)
-@click.option("--id", "node_id", required=True, help="A new id: not one that was ever used.")
-@click.option("--dir", "folder", type=DIRECTORY, required=True, help="The data folder to make.")
-def restore(source: Path, node_id: str, folder: Path) -> None:
+@click.option("--id", "node_id", help="A new id: not one that was ever used.")
+@click.option("--dir", "folder", type=DIRECTORY, help="The data folder to make.")
+@click.option(
+    "--content",
+    type=FILE,
+    metavar="NODE_TOML",
+    help="Instead, give this stopped node the private values, files and series that it lacks.",
+)
+def restore(source: Path, node_id: str | None, folder: Path | None, content: Path | None) -> None:
     """Makes a new node's data folder from a backup.
 
     The folder can be audited at once. Its node votes only once it is on the ledger under its new
@@ -113,6 +159,11 @@ def restore(source: Path, node_id: str, folder: Path) -> None:
     from twinledger.maintenance.backup import restore_backup
     from twinledger.maintenance.backup_folder import BackupFolder
 
+    if content is not None and node_id is None and folder is None:
+        _restore_content(source, content)
+        return
+    if content is not None or node_id is None or folder is None:
+        raise click.UsageError("give both --id and --dir, or only --content")
     with storage_errors():
         certified_at_us, warnings = BackupFolder(source).certified_at_us, doubt_warnings(source)
         height = restore_backup(source, folder, NodeId(node_id))
@@ -125,3 +176,12 @@ def restore(source: Path, node_id: str, folder: Path) -> None:
         click.echo(
             f"Made {folder} up to height {height}. {_age_text(certified_at_us)}Next: {audit}"
         )
+
+
+def _restore_content(source: Path, config: Path) -> None:
+    from twinledger.maintenance.content_backup import restore_content
+    from twinledger.node.configuration import load
+
+    with storage_errors():
+        count = restore_content(source, load(config))
+    print_answer({"content_items": count}, _CONTENT_RESTORED.format(items=plural(count, "item")))

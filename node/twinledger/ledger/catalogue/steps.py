@@ -131,6 +131,7 @@ class Step(Enum):
 
     NODE_STATUS = "node status --node NODE --profile PROFILE"
     RESTORE = "node restore BACKUP --id NEW_NODE --dir NEW_FOLDER"
+    RESTORE_CONTENT = "node restore BACKUP --content NODE_TOML"
     AUDIT = "node audit DATA_FOLDER"
     UNDO_DRAIN = "node drain --undo --node NODE --profile PROFILE"
     UNDO_SHUT_OUT = "node shut-out MEMBER --undo --node THEIR_NODE --profile THEIR_PROFILE"

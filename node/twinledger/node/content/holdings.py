@@ -5,9 +5,10 @@ chain. A party uses one of them at a time, for one chunk. A stream holds one chu
 """
 
 import asyncio
+import os
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Hashable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
@@ -67,6 +68,13 @@ class Holdings:
     _writers: "WeakValueDictionary[Reference, asyncio.Lock]" = field(
         default_factory=WeakValueDictionary
     )
+    is_restored: bool = field(init=False)
+    """Whether content has come from a backup, and this node has not caught up since. Its state may
+    still allow what was erased, so nothing may be read. Any thread may ask.
+    """
+
+    def __post_init__(self) -> None:
+        self.is_restored = os.path.lexists(self.store.folders.restored)
 
     async def run(
         self,
@@ -76,6 +84,8 @@ class Holdings:
         **kwargs: Arguments.kwargs,
     ) -> Result:
         """Runs blocking work in the party's turn. If cancelled, it waits for the work to end."""
+        if self.is_restored:
+            await self.fresh()
         try:
             return await self.threads.run(_sender(party), work, *args, **kwargs)
         except LedgerError as error:
@@ -94,6 +104,10 @@ class Holdings:
             LedgerError: NO_LEADER, OVERLOADED, HEIGHT_NOT_REACHED or STOPPING.
         """
         await self.notifier.reached_within(max(min_height, await self.reads.height()), _CATCH_UP_S)
+        if self.is_restored:
+            self.is_restored = False
+            with suppress(OSError):  # then it catches up after its next start too
+                self.store.folders.restored.unlink()
         return self.notifier.height
 
     @contextmanager

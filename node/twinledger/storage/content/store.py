@@ -10,6 +10,7 @@ from twinledger.files import durable
 from twinledger.ledger.content.header import open_header
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.storage.content.copying import Folders
 from twinledger.storage.content.files import (
     ItemFiles,
     Label,
@@ -80,6 +81,11 @@ class ContentStore:
         self._counted = False
         self._locks = {group: threading.RLock() for group in _GROUPS}
         """One for all paths of a group. The lock of the quotas is taken after it, never before."""
+
+    @property
+    def folders(self) -> Folders:
+        """Where its files are."""
+        return Folders(self._folder, self._keys_folder)
 
     # Writing and reading.
 

@@ -106,7 +106,7 @@ class SeriesReads:
             with held.holdings.chain.snapshot() as state:
                 return read(ReadableFiles(held, visibility_of(caller, state), lacking))
 
-        if caller.record.member != held.holdings.member:
+        if caller.record.member != held.holdings.member or held.holdings.is_restored:
             await held.holdings.fresh()  # or a former reader could look for a node that lags
         with suppress_codes(*_NOT_HERE):  # a file was replaced while it was read
             result = await self.threads.run(caller.sender, on_state)

@@ -1,0 +1,206 @@
+"""Copies the files of a content store into a backup, also while its node runs, and back.
+
+A backup has the store's two folders. It follows the store: what the node has destroyed is destroyed
+there too. A lost or replaced disk must not pass for that, so each folder has the store's random
+name, and a backup follows only the store from which it was begun.
+
+No lock is shared with the node. An item counts once its key is copied, which is done last, and
+only if that key was the same before and after its bytes were read.
+"""
+
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from twinledger.files import durable, paths, platform
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.storage.content.files import make_folder, read_record
+
+_NAME: Final = ".name"
+_RESTORED: Final = ".restored"
+_UNFINISHED: Final = (".part", ".new")
+_PASSES_MAX: Final = 5
+
+
+class Folders(NamedTuple):
+    """The two folders of one chain's content."""
+
+    content: Path
+    keys: Path
+
+    @property
+    def restored(self) -> Path:
+        """The file that says that the store may have content which was erased long ago."""
+        return self.keys / _RESTORED
+
+    def key_of(self, item: Path) -> Path:
+        """Returns the key's file for the relative path of an item."""
+        return self.keys / item.with_suffix(".key")
+
+
+def back_up(store: Folders, backup: Folders) -> int:
+    """Makes a backup agree with a store; returns its number of items.
+
+    Raises:
+        LedgerError: BACKUP_INVALID if the backup is of another store.
+        OSError: a disk refused.
+    """
+    _pair(store, backup)
+    for _ in range(_PASSES_MAX):
+        has_missed = False
+        for name in _files(store.content):
+            try:
+                _copy(store, backup, name)
+            except FileNotFoundError:
+                has_missed = True
+        # What has gone may have been replaced in a folder that this pass had left already.
+        if not _drop_destroyed(store, backup) and not has_missed:
+            break
+    return sum(1 for _ in _files(backup.keys))
+
+
+def restore(backup: Folders, store: Folders) -> int:
+    """Adds to a stopped node's store what it lacks; returns the number of those items.
+
+    Raises:
+        OSError: a disk refused.
+    """
+    for folder in store:
+        make_folder(folder)
+    durable.replace(store.restored, b"")
+    count = 0
+    for name in _files(backup.content):
+        has_bytes = paths.exists(store.content / name)
+        if name.suffix != ".item":
+            if not has_bytes:
+                _copy_file(backup.content / name, store.content / name)
+        elif key := _read_key(backup.key_of(name)):
+            own_key = _read_key(store.key_of(name))
+            if not (has_bytes and own_key) or own_key == key:
+                (store.content / name.with_suffix(".part")).unlink(missing_ok=True)
+                count += _copy(backup, store, name)
+    for source, target in zip(backup, store, strict=True):
+        if not paths.exists(target / _NAME):  # it has all of the backup, which may follow it now
+            _copy_file(source / _NAME, target / _NAME)
+    return count
+
+
+def _pair(store: Folders, backup: Folders) -> None:
+    """Gives a new backup the names of a store's folders, and compares those of an existing one."""
+    for source, target in zip(store, backup, strict=True):
+        if not paths.exists(target / _NAME):
+            make_folder(source)
+            with suppress(FileExistsError):
+                durable.create(source / _NAME, os.urandom(16).hex().encode())
+            _copy_file(source / _NAME, target / _NAME)
+        elif _read(source / _NAME) != _read(target / _NAME):
+            raise LedgerError(
+                Code.BACKUP_INVALID,
+                f"its content came from a folder other than {source}, and may be the only copy",
+                next_step="Restore it into this node first, or back up into a new folder.",
+            )
+
+
+def _copy(source: Folders, target: Folders, name: Path) -> bool:
+    """Copies a file, and an item with its key, unless it is there; returns whether it did."""
+    is_current = _stamp(source.content / name) == _stamp(target.content / name)
+    if name.suffix != ".item":
+        if not is_current:
+            _copy_file(source.content / name, target.content / name)
+        return not is_current
+    key, copied_key = _read_key(source.key_of(name)), target.key_of(name)
+    if key is None:
+        return False
+    if key == _read_key(copied_key):
+        # Under one key, a file changes only by a repair or by damage. A shorter one is damaged.
+        if is_current or _stamp(source.content / name)[0] < _stamp(target.content / name)[0]:
+            return False
+    else:
+        _destroy_key(copied_key)
+    _copy_file(source.content / name, target.content / name)
+    if key != _read_key(source.key_of(name)):
+        raise FileNotFoundError(name)
+    if not paths.exists(copied_key):
+        make_folder(copied_key.parent)
+        durable.create(copied_key, key, 0o600)
+    return True
+
+
+def _drop_destroyed(store: Folders, backup: Folders) -> bool:
+    """Destroys what the store no longer has; returns whether there was an item among it."""
+    has_dropped = False
+    for name in _files(backup.content):
+        is_item = name.suffix == ".item"
+        if paths.exists(store.content / name) or (is_item and paths.exists(store.key_of(name))):
+            continue  # an item that has lost only one of its files was not destroyed
+        if is_item:
+            _destroy_key(backup.key_of(name))
+            has_dropped = True
+        (backup.content / name).unlink()
+        for folder in backup:
+            with suppress(OSError):
+                (folder / name.parent).rmdir()
+    return has_dropped
+
+
+def _destroy_key(path: Path) -> None:
+    with suppress(FileNotFoundError):
+        with path.open("r+b") as file:
+            about = os.fstat(file.fileno())
+            if about.st_nlink == 1:  # or it also belongs to an earlier copy of the backup
+                file.write(bytes(about.st_size))
+                file.flush()
+                platform.sync(file.fileno())
+        path.unlink()
+        durable.sync_directory(path.parent)
+
+
+def _copy_file(source: Path, target: Path) -> None:
+    """Copies a file atomically and durably, for this user alone, with its time of change."""
+    temporary = target.with_name(".copy")
+    with source.open("rb") as original:
+        about = os.fstat(original.fileno())
+        make_folder(target.parent)
+        temporary.unlink(missing_ok=True)
+        with os.fdopen(platform.create(temporary, 0o600), "wb") as copy:
+            shutil.copyfileobj(original, copy)
+            copy.flush()
+            platform.sync(copy.fileno())
+    os.utime(temporary, ns=(about.st_atime_ns, about.st_mtime_ns))
+    platform.rename(temporary, target)
+    durable.sync_directory(target.parent)
+
+
+def _files(root: Path, below: Path = Path()) -> Iterator[Path]:
+    """Yields the relative paths of the finished files in a folder. It follows no link."""
+    with suppress(FileNotFoundError), os.scandir(root / below) as entries:
+        for entry in entries:
+            if entry.name.startswith(".") or entry.name.endswith(_UNFINISHED):
+                continue
+            if entry.is_dir(follow_symlinks=False):
+                yield from _files(root, below / entry.name)
+            elif entry.is_file(follow_symlinks=False):
+                yield below / entry.name
+
+
+def _read_key(path: Path) -> bytes | None:
+    """Returns a key's file, unless it is absent, damaged or being overwritten."""
+    raw = _read(path)
+    return raw if read_record(path) else None
+
+
+def _read(path: Path) -> bytes | None:
+    with suppress(FileNotFoundError):
+        return path.read_bytes()
+    return None
+
+
+def _stamp(path: Path) -> tuple[int, int]:
+    """Returns a file's size and time of change."""
+    with suppress(FileNotFoundError):
+        about = path.stat()
+        return about.st_size, about.st_mtime_ns
+    return -1, -1
