@@ -15,6 +15,7 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
     Identity,
     LedgerError,
+    Permission,
     Profile,
     Role,
     connect,
@@ -100,7 +101,9 @@ def with_private_series() -> Iterator[TestLedger]:
         ledger, samples = net.client(), [(HOUR_US, 7)]
         ledger.twins.create("patient")
         ledger.twins.record("patient", {"heart/pulse": samples, "battery": samples})
-        ledger.access.grant("patient", "identity:utility/meter", ["read"], path="telemetry/battery")
+        ledger.access.grant(
+            "patient", "identity:utility/meter", Permission.READ, path="telemetry/battery"
+        )
         bind = operations.bind_series("patient", ["heart/pulse"], ["member:utility"])
         ledger.submit(bind, certified=True)
         yield net
@@ -111,9 +114,13 @@ def with_private_series() -> Iterator[TestLedger]:
 def test_it_gets_no_stale_figure_of_a_private_series(
     with_private_series: TestLedger, monkeypatch, protocol: str, verify: bool
 ):
-    options = {"profile": with_private_series.profile_file(), "verify": verify}
-    with naming(protocol, monkeypatch, **options) as ledger:
+    options = {
+        "profile": with_private_series.profile_file(),
+        "identity": with_private_series.identity(),
+    }
+    with naming(protocol, monkeypatch, verify=verify, **options) as ledger:
         assert ledger.prove(proofs.totals("patient", "battery", *HOUR))
+        assert ledger.block(3)
         for read in (
             lambda: ledger.twins.get("patient"),
             lambda: ledger.twins.totals("patient", "heart/pulse", *HOUR),
@@ -126,6 +133,7 @@ def test_it_gets_no_stale_figure_of_a_private_series(
 
 
 def test_a_refusal_names_no_hidden_series(with_private_series: TestLedger, monkeypatch):
-    profile = with_private_series.profile_file("utility/meter")
-    with naming("2", monkeypatch, profile=profile) as ledger:
+    profile = with_private_series.profile_file()
+    meter = with_private_series.identity("utility/meter")
+    with naming("2", monkeypatch, profile=profile, identity=meter) as ledger:
         assert [each.name for each in ledger.twins.get("patient").series] == ["battery"]

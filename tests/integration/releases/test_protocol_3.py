@@ -12,7 +12,7 @@ from tests.support.releases.programs import Program, program
 from twinledger.client import Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
 from twinledger.testing import TestLedger
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
@@ -46,7 +46,9 @@ class Site(NamedTuple):
 @pytest.fixture(scope="module")
 def site(release, tmp_path_factory) -> Iterator[Site]:
     folder = tmp_path_factory.mktemp("preview")
-    with TestLedger(["utility"], protocol=3) as net, program(release, folder) as old:
+    with TestLedger(["utility"], protocol=1) as net, program(release, folder) as old:
+        plan = net.client().consortium().plan(ChangeProtocol(3, net.client().linearize() + 2))
+        net.client().submit(op.propose(plan.ground, plan.change), certified=True)
         site = Site(net, old, folder)
         (folder / "a.csv").write_text("2026-03-01T08:00Z,20\n")
         site.run("twin create plain a=1", "twin create patient a=1")
@@ -63,7 +65,7 @@ def test_a_released_client_does_what_needs_nothing_new(site: Site, how: str):
     lines = (
         *("twin get plain", "twin history plain", "twin samples plain pulse", "twin list"),
         *(f"twin totals {each} {MARCH} --hourly" for each in ("plain pulse", "patient battery")),
-        *("twin set patient a=2", "twin record patient battery 5", "access list patient"),
+        *("twin set plain a=2", "twin record patient battery 5", "access list patient"),
         *("consortium show", "consortium proposals", "identity list", "rule list", "block get 3"),
     )
     site.run(*(f"{line} {how}" for line in lines))
@@ -114,11 +116,12 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
     with TestLedger(["utility"], protocol=3) as net, program(release, tmp_path) as old:
         net.admit("utility/mirror", Role.AUDITOR)
         height = net.client().twins.create("patient").height
+        options = f"--dir M --profile {net.profile_file('utility/mirror')}"
 
         def status() -> dict:
-            return old.ask("mirror status --dir M")[1][0]
+            return old.ask(f"mirror status {options}")[1][0]
 
-        with old.mirror(f"--dir M --profile {net.profile_file('utility/mirror')}"):
+        with old.mirror(options):
             until(lambda: status().get("height") == height, "the mirror to follow")
             Site(net, old, tmp_path).bind("pulse")
             until(lambda: "needs protocol 3" in json.dumps(status()), "its refusal")

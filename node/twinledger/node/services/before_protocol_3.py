@@ -28,7 +28,7 @@ from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.visibility import Visibility
-from twinledger.v1 import operation_pb2, transaction_pb2
+from twinledger.v1 import block_pb2, operation_pb2, transaction_pb2
 from twinledger.v1.mirror_service_pb2 import BlockPart
 
 VERSION: Final = 3
@@ -57,6 +57,13 @@ def known_error(error: LedgerError, protocol: int) -> LedgerError:
         return error
     code, words = _KNOWN_CODES[error.code]
     return LedgerError(code, f"{words}: {error.detail}", error.retry_after_us)
+
+
+def use_known_code(receipt: block_pb2.Receipt, protocol: int) -> None:
+    """Does the same to a rejection, whose code no hash covers."""
+    if protocol < VERSION and receipt.code == Code.SERIES_IS_PRIVATE:
+        error = known_error(LedgerError(Code.SERIES_IS_PRIVATE, receipt.detail), protocol)
+        receipt.code, receipt.detail = error.code, error.detail
 
 
 def refuse_first_edition(transaction: Transaction) -> LedgerError | None:
@@ -155,15 +162,16 @@ def check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> Non
             for transaction in claim.transactions:
                 _check_body(transaction.body)
         case claims.TransactionClaim():
-            _check_outcomes([claim.transaction], [claim.receipt])
+            check_outcomes([claim.transaction], [claim.receipt])
         case claims.BlockClaim():
-            _check_outcomes(claim.transactions, claim.receipts)
+            check_outcomes(claim.transactions, claim.receipts)
         case claims.TransactionsClaim():
             proven = [it for block in claim.blocks for it in block.transactions]
-            _check_outcomes((it.transaction for it in proven), (it.receipt for it in proven))
+            check_outcomes((it.transaction for it in proven), (it.receipt for it in proven))
 
 
-def _check_outcomes(transactions: Iterable[bytes], receipts: Iterable[bytes]) -> None:
+def check_outcomes(transactions: Iterable[bytes], receipts: Iterable[bytes]) -> None:
+    """Refuses serialized transactions and receipts with something new."""
     check_transactions(transactions)
     for raw in receipts:
         check_events(Receipt.decode(raw).events)

@@ -20,7 +20,13 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
+from twinledger.node.ordering.submission import (
+    Outcome,
+    Settled,
+    Submission,
+    SubmissionStatus,
+    settled,
+)
 from twinledger.node.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
@@ -125,6 +131,7 @@ class LedgerService:
                 response = simulate(request, visibility, self.chain_id)
             except LedgerError as error:
                 raise before_protocol_3.known_error(error, caller.protocol) from None
+            before_protocol_3.use_known_code(response.receipt, caller.protocol)
             for twin in response.before if caller.lacks_protocol_3 else ():
                 before_protocol_3.check_twin(visibility, twin.twin_id)
         for twin in (*response.before, *response.after) if caller.is_outdated else ():
@@ -266,8 +273,7 @@ class LedgerService:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.notifier.height}")
         message = block_message(self.chain.block(height))
         if caller.lacks_protocol_3:
-            before_protocol_3.check_transactions(message.transactions)
-            before_protocol_3.check_events(it for each in message.receipts for it in each.events)
+            before_protocol_3.check_outcomes(message.transactions, message.receipts)
         if caller.is_outdated:
             older_clients.check_transactions(message.transactions)
         return message
@@ -287,6 +293,8 @@ class LedgerService:
                 result = add()
                 result.sequence = sequence
                 render_status(result.status, transaction_id, outcome, certified_height, reader)
+                if isinstance(outcome, Settled) and outcome.refusal:
+                    before_protocol_3.use_known_code(result.status.receipt, caller.protocol)
         return response
 
     def _status(
@@ -294,6 +302,7 @@ class LedgerService:
     ) -> pb.TransactionStatus:
         message, certified_height = pb.TransactionStatus(), self.notifier.certified_height
         render_status(message, transaction_id, status, certified_height, caller.record)
+        before_protocol_3.use_known_code(message.receipt, caller.protocol)
         return message
 
 
