@@ -101,8 +101,8 @@ def with_private_series() -> Iterator[TestLedger]:
         ledger, samples = net.client(), [(HOUR_US, 7)]
         ledger.twins.create("patient")
         ledger.twins.record("patient", {"heart/pulse": samples, "battery": samples})
-        ledger.access.grant(
-            "patient", "identity:utility/meter", Permission.READ, path="telemetry/battery"
+        ledger.access.revoke(
+            "patient", "identity:utility/meter", Permission.READ, path="telemetry/heart"
         )
         bind = operations.bind_series("patient", ["heart/pulse"], ["member:utility"])
         ledger.submit(bind, certified=True)
@@ -125,7 +125,7 @@ def test_it_gets_no_stale_figure_of_a_private_series(
             lambda: ledger.twins.get("patient"),
             lambda: ledger.twins.totals("patient", "heart/pulse", *HOUR),
             lambda: ledger.prove(proofs.state([b"totals/patient/heart/pulse/2026-03"])),
-            lambda: [*ledger.twins.history("patient", after_version=4)],
+            lambda: [*ledger.twins.history("patient", after_version=1)],
             lambda: ledger.block(ledger.head().height),
         ):
             with pytest.raises(LedgerError, match=r"needs protocol 3.*upgrade this client"):

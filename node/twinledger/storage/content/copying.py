@@ -8,6 +8,7 @@ No lock is shared with the node. An item counts once its key is copied, which is
 only if that key was the same before and after its bytes were read.
 """
 
+import filecmp
 import os
 import shutil
 from collections.abc import Iterator
@@ -21,6 +22,8 @@ from twinledger.storage.content.files import make_folder, read_record
 
 _NAME: Final = ".name"
 _RESTORED: Final = ".restored"
+_ENTRIES: Final = "entries"
+"""The list of a day's segments, which only grows while the day has any."""
 _UNFINISHED: Final = (".part", ".new")
 _PASSES_MAX: Final = 5
 
@@ -75,16 +78,21 @@ def restore(backup: Folders, store: Folders) -> int:
     for name in _files(backup.content):
         has_bytes = paths.exists(store.content / name)
         if name.suffix != ".item":
-            if not has_bytes:
+            if not has_bytes or (name.name == _ENTRIES and _is_shorter(store, backup, name)):
                 _copy_file(backup.content / name, store.content / name)
         elif key := _read_key(backup.key_of(name)):
             own_key = _read_key(store.key_of(name))
-            if not (has_bytes and own_key) or own_key == key:
+            if has_bytes and own_key == key:  # bytes that differ under one key are damaged
+                if not filecmp.cmp(backup.content / name, store.content / name, shallow=False):
+                    _copy_file(backup.content / name, store.content / name)
+                    count += 1
+            elif not (has_bytes and own_key):
                 (store.content / name.with_suffix(".part")).unlink(missing_ok=True)
                 count += _copy(backup, store, name)
-    for source, target in zip(backup, store, strict=True):
-        if not paths.exists(target / _NAME):  # it has all of the backup, which may follow it now
-            _copy_file(source / _NAME, target / _NAME)
+    # This backup may follow the store now. Another of the lost disk may not: it could have more.
+    for source, target in zip(store, backup, strict=True):
+        with suppress(OSError):  # it may be read-only
+            _give_name(source, target)
     return count
 
 
@@ -92,10 +100,7 @@ def _pair(store: Folders, backup: Folders) -> None:
     """Gives a new backup the names of a store's folders, and compares those of an existing one."""
     for source, target in zip(store, backup, strict=True):
         if not paths.exists(target / _NAME):
-            make_folder(source)
-            with suppress(FileExistsError):
-                durable.create(source / _NAME, os.urandom(16).hex().encode())
-            _copy_file(source / _NAME, target / _NAME)
+            _give_name(source, target)
         elif _read(source / _NAME) != _read(target / _NAME):
             raise LedgerError(
                 Code.BACKUP_INVALID,
@@ -104,10 +109,18 @@ def _pair(store: Folders, backup: Folders) -> None:
             )
 
 
+def _give_name(folder: Path, copy: Path) -> None:
+    make_folder(folder)
+    with suppress(FileExistsError):
+        durable.create(folder / _NAME, os.urandom(16).hex().encode())
+    _copy_file(folder / _NAME, copy / _NAME)
+
+
 def _copy(source: Folders, target: Folders, name: Path) -> bool:
     """Copies a file, and an item with its key, unless it is there; returns whether it did."""
     is_current = _stamp(source.content / name) == _stamp(target.content / name)
     if name.suffix != ".item":
+        is_current |= name.name == _ENTRIES and _is_shorter(source, target, name)
         if not is_current:
             _copy_file(source.content / name, target.content / name)
         return not is_current
@@ -116,7 +129,7 @@ def _copy(source: Folders, target: Folders, name: Path) -> bool:
         return False
     if key == _read_key(copied_key):
         # Under one key, a file changes only by a repair or by damage. A shorter one is damaged.
-        if is_current or _stamp(source.content / name)[0] < _stamp(target.content / name)[0]:
+        if is_current or _is_shorter(source, target, name):
             return False
     else:
         _destroy_key(copied_key)
@@ -136,6 +149,8 @@ def _drop_destroyed(store: Folders, backup: Folders) -> bool:
         is_item = name.suffix == ".item"
         if paths.exists(store.content / name) or (is_item and paths.exists(store.key_of(name))):
             continue  # an item that has lost only one of its files was not destroyed
+        if name.name == _ENTRIES and paths.exists(store.keys / name.parent):
+            continue
         if is_item:
             _destroy_key(backup.key_of(name))
             has_dropped = True
@@ -196,6 +211,10 @@ def _read(path: Path) -> bytes | None:
     with suppress(FileNotFoundError):
         return path.read_bytes()
     return None
+
+
+def _is_shorter(one: Folders, other: Folders, name: Path) -> bool:
+    return _stamp(one.content / name)[0] < _stamp(other.content / name)[0]
 
 
 def _stamp(path: Path) -> tuple[int, int]:

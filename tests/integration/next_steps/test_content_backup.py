@@ -1,0 +1,45 @@
+"""Content that only one member holds comes back from a backup, without what was erased since."""
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.support.cli.user import User, until
+from twinledger.ledger.catalogue.steps import Step
+
+
+def keys_in(folder: Path) -> int:
+    return len([*folder.glob("content-keys/**/*.key")])
+
+
+def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
+    user: User, start_devnet: Callable[..., Path]
+):
+    devnet = start_devnet(2, "--protocol", "3")
+    node, access, at = devnet / "nodes/utility-1", ("--devnet", devnet), ("--dir", devnet)
+    config, own = node / "node.toml", ("--for", "member:utility", *access)
+    backup = ("node", "backup", "--node", "utility-1", "saved", *access)
+    for twin in ("kept", "gone"):
+        user.type("twin", "create", twin, *access)
+        user.type("twin", "set", twin, "price=4217", *own)
+    user.type(*backup)
+    user.fail("made without --content", "node", "restore", "saved", "--content", config)
+    saved = user.type(*backup, "--content", config)
+    user.type("twin", "erase", "gone", "--all", "--yes", *access)
+    assert "was not updated" in user.type(*backup)
+    user.fail("DATA_IN_USE", "node", "restore", "saved", "--content", config)
+
+    user.type("devnet", "down", *at)
+    for folder in ("content", "content-keys"):
+        shutil.rmtree(node / folder)
+    user.fail("may be the only copy", "node", "backup", node / "data", "saved", "--content", config)
+    user.follow(Step.RESTORE_CONTENT, saved)
+    user.fail("should have been destroyed", "node", "audit", node / "data")
+
+    user.type("devnet", "up", "--detach", *at)
+    assert "4217" in user.type("twin", "get", "kept", *access)
+    until(lambda: keys_in(node) == 1, "the erasure")
+    user.type(*backup, "--content", config)
+    assert keys_in(Path("saved/private")) == 1
+    user.type("devnet", "down", *at)
+    user.type("node", "audit", node / "data")
