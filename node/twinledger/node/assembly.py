@@ -137,18 +137,19 @@ class Components:
         )
         self.growth = GrowthWatch(folder, resources.configuration.storage.min_free_mib << 20)
         self.archive = Archive(resources.configuration.storage.archive)
-        self.snapshot_taker = self._build_snapshot_taker()
         self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
         self.holdings = self._build_holdings()
         self.transfers = Transfers(self.holdings, resources)
         self.transfers.follow(diallings(resources))
-        self.segments = Segments(self.holdings)
+        self.segments = Segments(self.holdings, self.transfers.channels, resources)
+        self.snapshot_taker = self._build_snapshot_taker()
 
     # Events.
 
     async def executed(self, execution: Execution) -> None:
         """Notifies the parts of a block that was executed and stored."""
         height = execution.header.height
+        self.segments.upkeep.executed(execution)
         await self.submission.executed(execution)
         self.notifier.advance(height)
         self.watchers.executed(height, [update.twin_id for update in execution.updates])
@@ -381,6 +382,7 @@ class Components:
             every=settings.snapshot_every,
             keep_blocks=settings.keep_blocks,
             archive=self.archive,
+            oldest_needed=self.segments.upkeep.oldest_needed,
             certified=self._certified_height,
             newest=newest.manifest if newest else None,
         )

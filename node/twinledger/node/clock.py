@@ -111,6 +111,12 @@ class Clock:
         timer_us = self.timer_us()
         return timer_us + self._median(self.machine_us() - timer_us)
 
+    def reached_us(self, nodes: int) -> int:
+        """Returns a time that the clocks of most of so many nodes have reached; 0 if unknown."""
+        timer_us = self.timer_us()
+        every = sorted((*self._others.values(), self.machine_us() - timer_us), reverse=True)
+        return timer_us + every[nodes // 2] + self.skipped_us if nodes // 2 < len(every) else 0
+
     def block_time_us(self, others: Collection[NodeId], needed: int, lead_us: int) -> int | None:
         """Returns the time for a new block: of two middle clocks, the one that is behind.
 

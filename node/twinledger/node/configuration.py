@@ -19,8 +19,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN
 from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
 from twinledger.storage.chain.store import KEPT_HEIGHTS
-from twinledger.storage.content.room import MARGIN_BYTES, QUOTA_BYTES
+from twinledger.storage.content.room import MARGIN_BYTES, QUOTA_BYTES, Margin
+from twinledger.storage.content.segment_store import SegmentStore
 from twinledger.storage.content.store import ContentStore
+from twinledger.storage.disk.room import free_bytes
 
 Address = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9.\-\[\]:]+:[0-9]{1,5}$")]
 
@@ -115,6 +117,14 @@ class ContentSection(Section):
     """Other quotas for some members, by name."""
     margin_mib: int = Field(default=MARGIN_BYTES >> 20, ge=0)
     """The free space that content leaves, beyond `storage.min_free_mib`."""
+    series_quota_mib: NonNegativeInt | None = None
+    """The most of private series for each other member's authors; unset, a quarter of the disk."""
+    series_quotas_mib: dict[str, NonNegativeInt] = Field(default_factory=dict)
+    """Other such quotas, by name. The own member has none unless it is named."""
+    mirrors: list[Annotated[str, StringConstraints(pattern=f"^{IDENTITY_PATTERN}$")]] = Field(
+        default_factory=list
+    )
+    """The identities of this member's mirrors. On their word, a seal replaces its segments."""
 
 
 class ConsensusSection(Section):
@@ -162,6 +172,20 @@ class Configuration(Section):
     heads: HeadsSection = HeadsSection()
     peers: PeersSection = PeersSection()
     log: LogSection = LogSection()
+
+    def segment_store(self, chain_id: bytes, member: str, epoch: int = 0) -> SegmentStore:
+        """Returns the store of a member's segments and seals. It touches no file yet."""
+        content, quota_mib = self.content, self.content.series_quota_mib
+        below = f"{chain_id.hex()[:16]}/segments"
+        return SegmentStore(
+            folder=content.folder / below,
+            keys_folder=content.keys_folder / below,
+            margin=Margin((self.storage.min_free_mib + content.margin_mib) << 20, free_bytes),
+            epoch=epoch,
+            member=member,
+            quota_bytes=None if quota_mib is None else quota_mib << 20,
+            quotas={name: mib << 20 for name, mib in content.series_quotas_mib.items()},
+        )
 
     def content_store(self, chain_id: bytes) -> ContentStore:
         """Returns the content store that these settings describe. It touches no file yet."""

@@ -164,7 +164,9 @@ class Ports:
         )
         # Limits of their own, so that transfers never take the room of a peer's votes.
         holders = replace(peers, control=_peer_admission())
-        content = HolderService(self._resources, components.holdings, components.transfers)
+        content = HolderService(
+            self._resources, components.holdings, components.transfers, components.segments
+        )
         server = partial(
             new_server,
             message_bytes=ENTRIES,
@@ -303,6 +305,7 @@ def _operator_service(
         heads=components.heads,
         archive=components.archive,
         content=components.holdings.alarms,
+        segments=components.segments,
         growth=components.growth,
         backups=BackupSender(
             resources.stores,

@@ -5,13 +5,15 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from hashlib import sha256
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import encode
+from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import LedgerError
 from twinledger.segments import tree
+from twinledger.segments.columns import unpack_column
 from twinledger.segments.leaves import NUMBER_TYPES, Leaf, bad_segment
 from twinledger.segments.pages import LEAVES_MAX, Page
 from twinledger.twins.private.keys import HOURS, PART_MASK, key_range, slot_of
@@ -197,16 +199,30 @@ class SegmentFile:
 
     def page(self, number: int) -> Page | None:
         """Returns a page, counted from 0; None if it was dropped or is not what its node says."""
-        row, stream = self.rows[number], zlib.decompressobj()
-        packed = self._read(self._offsets[number], row.length)
+        row, raw = self.rows[number], self._expanded(number)
         try:
-            raw = stream.decompress(packed, row.expanded + 1)
-            if len(raw) != row.expanded or not stream.eof or stream.unused_data:
-                return None
             page = Page.unpack(raw, row.leaves, row.samples)
-        except (zlib.error, LedgerError):
+        except LedgerError:
             return None
         return page if page.node == row.node else None
+
+    def keys(self, number: int) -> Sequence[int]:
+        """Returns a page's keys, which is quick because nothing is checked; raises BAD_SEGMENT."""
+        raw = self._expanded(number)
+        with suppress(LedgerError):
+            match decode(raw):
+                case [bytes(keys), *_]:
+                    return unpack_column(keys, self.rows[number].leaves)
+        raise bad_segment("a page is malformed")
+
+    def _expanded(self, number: int) -> bytes:
+        """Returns a page's bytes; none unless they are as long as its row says."""
+        row, stream = self.rows[number], zlib.decompressobj()
+        try:
+            raw = stream.decompress(self._read(self._offsets[number], row.length), row.expanded + 1)
+        except zlib.error:
+            return b""
+        return raw if len(raw) == row.expanded and stream.eof and not stream.unused_data else b""
 
     def pages(self, keys: Sequence[int] | None = None) -> Iterator[tuple[bytes, Page | None]]:
         """Yields each node and page; or only those that could hold one of some ascending keys."""

@@ -25,9 +25,10 @@ _sym_db = _symbol_database.Default()
 from twinledger.v1 import content_pb2 as twinledger_dot_v1_dot_content__pb2
 from twinledger.v1 import content_service_pb2 as twinledger_dot_v1_dot_content__service__pb2
 from twinledger.v1 import peer_service_pb2 as twinledger_dot_v1_dot_peer__service__pb2
+from twinledger.v1 import segment_service_pb2 as twinledger_dot_v1_dot_segment__service__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"twinledger/v1/holder_service.proto\x12\rtwinledger.v1\x1a\x1btwinledger/v1/content.proto\x1a#twinledger/v1/content_service.proto\x1a twinledger/v1/peer_service.proto\"\x81\x01\n\x13OfferContentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12-\n\x07\x63ontent\x18\x02 \x01(\x0b\x32\x1c.twinledger.v1.StagedContent\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"&\n\x14OfferContentResponse\x12\x0e\n\x06\x63hunks\x18\x01 \x01(\r\"o\n\x13\x46\x65tchContentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12/\n\x04read\x18\x02 \x01(\x0b\x32!.twinledger.v1.ReadContentRequest\"A\n\x14\x46\x65tchContentResponse\x12\x10\n\x06header\x18\x01 \x01(\x0cH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x42\x06\n\x04part\"u\n\x13GetStatementRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12\x35\n\x05\x61\x62out\x18\x02 \x01(\x0b\x32&.twinledger.v1.GetContentStatusRequest\"I\n\x14GetStatementResponse\x12\x31\n\tstatement\x18\x01 \x01(\x0b\x32\x1e.twinledger.v1.HolderStatement2\x9e\x02\n\rHolderService\x12Y\n\x0cOfferContent\x12\".twinledger.v1.OfferContentRequest\x1a#.twinledger.v1.OfferContentResponse0\x01\x12Y\n\x0c\x46\x65tchContent\x12\".twinledger.v1.FetchContentRequest\x1a#.twinledger.v1.FetchContentResponse0\x01\x12W\n\x0cGetStatement\x12\".twinledger.v1.GetStatementRequest\x1a#.twinledger.v1.GetStatementResponseBBB\x12HolderServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"twinledger/v1/holder_service.proto\x12\rtwinledger.v1\x1a\x1btwinledger/v1/content.proto\x1a#twinledger/v1/content_service.proto\x1a twinledger/v1/peer_service.proto\x1a#twinledger/v1/segment_service.proto\"\x81\x01\n\x13OfferContentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12-\n\x07\x63ontent\x18\x02 \x01(\x0b\x32\x1c.twinledger.v1.StagedContent\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"&\n\x14OfferContentResponse\x12\x0e\n\x06\x63hunks\x18\x01 \x01(\r\"o\n\x13\x46\x65tchContentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12/\n\x04read\x18\x02 \x01(\x0b\x32!.twinledger.v1.ReadContentRequest\"A\n\x14\x46\x65tchContentResponse\x12\x10\n\x06header\x18\x01 \x01(\x0cH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x42\x06\n\x04part\"u\n\x13GetStatementRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12\x35\n\x05\x61\x62out\x18\x02 \x01(\x0b\x32&.twinledger.v1.GetContentStatusRequest\"I\n\x14GetStatementResponse\x12\x31\n\tstatement\x18\x01 \x01(\x0b\x32\x1e.twinledger.v1.HolderStatement\"\x80\x01\n\x13OfferSegmentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12,\n\x06staged\x18\x02 \x01(\x0b\x32\x1c.twinledger.v1.StagedSegment\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"&\n\x14OfferSegmentResponse\x12\x0e\n\x06\x63hunks\x18\x01 \x01(\r\"\xad\x01\n\x13\x46\x65tchSegmentRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12\x12\n\ncollection\x18\x02 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x03 \x01(\r\x12\x0e\n\x06\x61uthor\x18\x04 \x01(\t\x12\x0c\n\x04root\x18\x05 \x01(\x0c\x12\x0c\n\x04\x66ile\x18\x06 \x01(\x0c\x12\x0c\n\x04seal\x18\x07 \x01(\x08\x12\x12\n\nmin_height\x18\x08 \x01(\x04\"%\n\x14\x46\x65tchSegmentResponse\x12\r\n\x05\x63hunk\x18\x01 \x01(\x0c\"\x8c\x01\n\x13\x46\x65tchEntriesRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12\x12\n\ncollection\x18\x02 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x03 \x01(\r\x12\x0c\n\x04last\x18\x04 \x01(\x04\x12\x0e\n\x06height\x18\x05 \x01(\x04\x12\r\n\x05\x63ount\x18\x06 \x01(\x04\"7\n\x14\x46\x65tchEntriesResponse\x12\x0f\n\x07\x65ntries\x18\x01 \x03(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\"p\n\x1dGetCollectionStatementRequest\x12\'\n\x05hello\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.PeerHello\x12\x12\n\ncollection\x18\x02 \x01(\t\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"S\n\x1eGetCollectionStatementResponse\x12\x31\n\tstatement\x18\x01 \x01(\x0b\x32\x1e.twinledger.v1.HolderStatement2\xa4\x05\n\rHolderService\x12Y\n\x0cOfferContent\x12\".twinledger.v1.OfferContentRequest\x1a#.twinledger.v1.OfferContentResponse0\x01\x12Y\n\x0c\x46\x65tchContent\x12\".twinledger.v1.FetchContentRequest\x1a#.twinledger.v1.FetchContentResponse0\x01\x12W\n\x0cGetStatement\x12\".twinledger.v1.GetStatementRequest\x1a#.twinledger.v1.GetStatementResponse\x12Y\n\x0cOfferSegment\x12\".twinledger.v1.OfferSegmentRequest\x1a#.twinledger.v1.OfferSegmentResponse0\x01\x12Y\n\x0c\x46\x65tchSegment\x12\".twinledger.v1.FetchSegmentRequest\x1a#.twinledger.v1.FetchSegmentResponse0\x01\x12W\n\x0c\x46\x65tchEntries\x12\".twinledger.v1.FetchEntriesRequest\x1a#.twinledger.v1.FetchEntriesResponse\x12u\n\x16GetCollectionStatement\x12,.twinledger.v1.GetCollectionStatementRequest\x1a-.twinledger.v1.GetCollectionStatementResponseBBB\x12HolderServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,18 +36,34 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.holder_servic
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\022HolderServiceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_OFFERCONTENTREQUEST']._serialized_start=154
-  _globals['_OFFERCONTENTREQUEST']._serialized_end=283
-  _globals['_OFFERCONTENTRESPONSE']._serialized_start=285
-  _globals['_OFFERCONTENTRESPONSE']._serialized_end=323
-  _globals['_FETCHCONTENTREQUEST']._serialized_start=325
-  _globals['_FETCHCONTENTREQUEST']._serialized_end=436
-  _globals['_FETCHCONTENTRESPONSE']._serialized_start=438
-  _globals['_FETCHCONTENTRESPONSE']._serialized_end=503
-  _globals['_GETSTATEMENTREQUEST']._serialized_start=505
-  _globals['_GETSTATEMENTREQUEST']._serialized_end=622
-  _globals['_GETSTATEMENTRESPONSE']._serialized_start=624
-  _globals['_GETSTATEMENTRESPONSE']._serialized_end=697
-  _globals['_HOLDERSERVICE']._serialized_start=700
-  _globals['_HOLDERSERVICE']._serialized_end=986
+  _globals['_OFFERCONTENTREQUEST']._serialized_start=191
+  _globals['_OFFERCONTENTREQUEST']._serialized_end=320
+  _globals['_OFFERCONTENTRESPONSE']._serialized_start=322
+  _globals['_OFFERCONTENTRESPONSE']._serialized_end=360
+  _globals['_FETCHCONTENTREQUEST']._serialized_start=362
+  _globals['_FETCHCONTENTREQUEST']._serialized_end=473
+  _globals['_FETCHCONTENTRESPONSE']._serialized_start=475
+  _globals['_FETCHCONTENTRESPONSE']._serialized_end=540
+  _globals['_GETSTATEMENTREQUEST']._serialized_start=542
+  _globals['_GETSTATEMENTREQUEST']._serialized_end=659
+  _globals['_GETSTATEMENTRESPONSE']._serialized_start=661
+  _globals['_GETSTATEMENTRESPONSE']._serialized_end=734
+  _globals['_OFFERSEGMENTREQUEST']._serialized_start=737
+  _globals['_OFFERSEGMENTREQUEST']._serialized_end=865
+  _globals['_OFFERSEGMENTRESPONSE']._serialized_start=867
+  _globals['_OFFERSEGMENTRESPONSE']._serialized_end=905
+  _globals['_FETCHSEGMENTREQUEST']._serialized_start=908
+  _globals['_FETCHSEGMENTREQUEST']._serialized_end=1081
+  _globals['_FETCHSEGMENTRESPONSE']._serialized_start=1083
+  _globals['_FETCHSEGMENTRESPONSE']._serialized_end=1120
+  _globals['_FETCHENTRIESREQUEST']._serialized_start=1123
+  _globals['_FETCHENTRIESREQUEST']._serialized_end=1263
+  _globals['_FETCHENTRIESRESPONSE']._serialized_start=1265
+  _globals['_FETCHENTRIESRESPONSE']._serialized_end=1320
+  _globals['_GETCOLLECTIONSTATEMENTREQUEST']._serialized_start=1322
+  _globals['_GETCOLLECTIONSTATEMENTREQUEST']._serialized_end=1434
+  _globals['_GETCOLLECTIONSTATEMENTRESPONSE']._serialized_start=1436
+  _globals['_GETCOLLECTIONSTATEMENTRESPONSE']._serialized_end=1519
+  _globals['_HOLDERSERVICE']._serialized_start=1522
+  _globals['_HOLDERSERVICE']._serialized_end=2198
 # @@protoc_insertion_point(module_scope)

@@ -4,11 +4,14 @@ isort:skip_file
 Detached content between nodes."""
 
 import builtins
+import collections.abc
 import google.protobuf.descriptor
+import google.protobuf.internal.containers
 import google.protobuf.message
 import twinledger.v1.content_pb2
 import twinledger.v1.content_service_pb2
 import twinledger.v1.peer_service_pb2
+import twinledger.v1.segment_service_pb2
 import typing
 
 DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
@@ -160,3 +163,234 @@ class GetStatementResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["statement", b"statement"]) -> None: ...
 
 global___GetStatementResponse = GetStatementResponse
+
+@typing.final
+class OfferSegmentRequest(google.protobuf.message.Message):
+    """Offers a staged segment or seal."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    HELLO_FIELD_NUMBER: builtins.int
+    STAGED_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    min_height: builtins.int
+    """The height that the caller has executed."""
+    @property
+    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+        """The node that offers."""
+
+    @property
+    def staged(self) -> twinledger.v1.segment_service_pb2.StagedSegment:
+        """The file."""
+
+    def __init__(
+        self,
+        *,
+        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
+        staged: twinledger.v1.segment_service_pb2.StagedSegment | None = ...,
+        min_height: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["hello", b"hello", "staged", b"staged"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["hello", b"hello", "min_height", b"min_height", "staged", b"staged"]) -> None: ...
+
+global___OfferSegmentRequest = OfferSegmentRequest
+
+@typing.final
+class OfferSegmentResponse(google.protobuf.message.Message):
+    """The progress of fetching, at least every few seconds."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    CHUNKS_FIELD_NUMBER: builtins.int
+    chunks: builtins.int
+    """The number of chunks that the called node has."""
+    def __init__(
+        self,
+        *,
+        chunks: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["chunks", b"chunks"]) -> None: ...
+
+global___OfferSegmentResponse = OfferSegmentResponse
+
+@typing.final
+class FetchSegmentRequest(google.protobuf.message.Message):
+    """Asks for a segment or a seal."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    HELLO_FIELD_NUMBER: builtins.int
+    COLLECTION_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    AUTHOR_FIELD_NUMBER: builtins.int
+    ROOT_FIELD_NUMBER: builtins.int
+    FILE_FIELD_NUMBER: builtins.int
+    SEAL_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    collection: builtins.str
+    """The collection's id."""
+    day: builtins.int
+    """The day, counted from 1970."""
+    author: builtins.str
+    """The file's first author."""
+    root: builtins.bytes
+    """Its root."""
+    file: builtins.bytes
+    """Its SHA-256, as its author packed it."""
+    seal: builtins.bool
+    """Whether it is a seal."""
+    min_height: builtins.int
+    """The height that the caller has executed."""
+    @property
+    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+        """The node that asks."""
+
+    def __init__(
+        self,
+        *,
+        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
+        collection: builtins.str = ...,
+        day: builtins.int = ...,
+        author: builtins.str = ...,
+        root: builtins.bytes = ...,
+        file: builtins.bytes = ...,
+        seal: builtins.bool = ...,
+        min_height: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["author", b"author", "collection", b"collection", "day", b"day", "file", b"file", "hello", b"hello", "min_height", b"min_height", "root", b"root", "seal", b"seal"]) -> None: ...
+
+global___FetchSegmentRequest = FetchSegmentRequest
+
+@typing.final
+class FetchSegmentResponse(google.protobuf.message.Message):
+    """A part of a file."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    CHUNK_FIELD_NUMBER: builtins.int
+    chunk: builtins.bytes
+    """Nothing in the first message; then the next 1 MiB, or the end."""
+    def __init__(
+        self,
+        *,
+        chunk: builtins.bytes = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["chunk", b"chunk"]) -> None: ...
+
+global___FetchSegmentResponse = FetchSegmentResponse
+
+@typing.final
+class FetchEntriesRequest(google.protobuf.message.Message):
+    """Asks for some entries of a day's segments."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    HELLO_FIELD_NUMBER: builtins.int
+    COLLECTION_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    LAST_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    COUNT_FIELD_NUMBER: builtins.int
+    collection: builtins.str
+    """The collection's id."""
+    day: builtins.int
+    """The day, counted from 1970."""
+    last: builtins.int
+    """The number of the last one."""
+    height: builtins.int
+    """The height from which to search blocks backwards for it."""
+    count: builtins.int
+    """How many are wanted."""
+    @property
+    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+        """The node that asks."""
+
+    def __init__(
+        self,
+        *,
+        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
+        collection: builtins.str = ...,
+        day: builtins.int = ...,
+        last: builtins.int = ...,
+        height: builtins.int = ...,
+        count: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["collection", b"collection", "count", b"count", "day", b"day", "height", b"height", "hello", b"hello", "last", b"last"]) -> None: ...
+
+global___FetchEntriesRequest = FetchEntriesRequest
+
+@typing.final
+class FetchEntriesResponse(google.protobuf.message.Message):
+    """Entries, perhaps more or fewer than were wanted."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    ENTRIES_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The height for the next request."""
+    @property
+    def entries(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """In order, up to the last one that was asked for. None if 256 blocks had none."""
+
+    def __init__(
+        self,
+        *,
+        entries: collections.abc.Iterable[builtins.bytes] | None = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["entries", b"entries", "height", b"height"]) -> None: ...
+
+global___FetchEntriesResponse = FetchEntriesResponse
+
+@typing.final
+class GetCollectionStatementRequest(google.protobuf.message.Message):
+    """Asks for a statement about a collection."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    HELLO_FIELD_NUMBER: builtins.int
+    COLLECTION_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    collection: builtins.str
+    """The collection's id."""
+    min_height: builtins.int
+    """The height that the caller has executed."""
+    @property
+    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+        """The node that asks."""
+
+    def __init__(
+        self,
+        *,
+        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
+        collection: builtins.str = ...,
+        min_height: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["collection", b"collection", "hello", b"hello", "min_height", b"min_height"]) -> None: ...
+
+global___GetCollectionStatementRequest = GetCollectionStatementRequest
+
+@typing.final
+class GetCollectionStatementResponse(google.protobuf.message.Message):
+    """A statement about a collection."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    STATEMENT_FIELD_NUMBER: builtins.int
+    @property
+    def statement(self) -> twinledger.v1.content_pb2.HolderStatement:
+        """The called node's own."""
+
+    def __init__(
+        self,
+        *,
+        statement: twinledger.v1.content_pb2.HolderStatement | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["statement", b"statement"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["statement", b"statement"]) -> None: ...
+
+global___GetCollectionStatementResponse = GetCollectionStatementResponse

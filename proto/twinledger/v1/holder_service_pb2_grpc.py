@@ -51,6 +51,26 @@ class HolderServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_holder__service__pb2.GetStatementRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_holder__service__pb2.GetStatementResponse.FromString,
                 _registered_method=True)
+        self.OfferSegment = channel.unary_stream(
+                '/twinledger.v1.HolderService/OfferSegment',
+                request_serializer=twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentResponse.FromString,
+                _registered_method=True)
+        self.FetchSegment = channel.unary_stream(
+                '/twinledger.v1.HolderService/FetchSegment',
+                request_serializer=twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentResponse.FromString,
+                _registered_method=True)
+        self.FetchEntries = channel.unary_unary(
+                '/twinledger.v1.HolderService/FetchEntries',
+                request_serializer=twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesResponse.FromString,
+                _registered_method=True)
+        self.GetCollectionStatement = channel.unary_unary(
+                '/twinledger.v1.HolderService/GetCollectionStatement',
+                request_serializer=twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementResponse.FromString,
+                _registered_method=True)
 
 
 class HolderServiceServicer(object):
@@ -80,6 +100,34 @@ class HolderServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def OfferSegment(self, request, context):
+        """Like OfferContent, for a segment or a seal that is staged at the caller.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FetchSegment(self, request, context):
+        """Reads a segment or a seal, without the bindings that the calling node's member has lost.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FetchEntries(self, request, context):
+        """Reads entries of a day's segments. A node that does not hold them answers from its blocks.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetCollectionStatement(self, request, context):
+        """The called node's signed statement about a collection.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_HolderServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -97,6 +145,26 @@ def add_HolderServiceServicer_to_server(servicer, server):
                     servicer.GetStatement,
                     request_deserializer=twinledger_dot_v1_dot_holder__service__pb2.GetStatementRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_holder__service__pb2.GetStatementResponse.SerializeToString,
+            ),
+            'OfferSegment': grpc.unary_stream_rpc_method_handler(
+                    servicer.OfferSegment,
+                    request_deserializer=twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentResponse.SerializeToString,
+            ),
+            'FetchSegment': grpc.unary_stream_rpc_method_handler(
+                    servicer.FetchSegment,
+                    request_deserializer=twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentResponse.SerializeToString,
+            ),
+            'FetchEntries': grpc.unary_unary_rpc_method_handler(
+                    servicer.FetchEntries,
+                    request_deserializer=twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesResponse.SerializeToString,
+            ),
+            'GetCollectionStatement': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetCollectionStatement,
+                    request_deserializer=twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -182,6 +250,114 @@ class HolderService(object):
             '/twinledger.v1.HolderService/GetStatement',
             twinledger_dot_v1_dot_holder__service__pb2.GetStatementRequest.SerializeToString,
             twinledger_dot_v1_dot_holder__service__pb2.GetStatementResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def OfferSegment(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/twinledger.v1.HolderService/OfferSegment',
+            twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentRequest.SerializeToString,
+            twinledger_dot_v1_dot_holder__service__pb2.OfferSegmentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FetchSegment(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/twinledger.v1.HolderService/FetchSegment',
+            twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentRequest.SerializeToString,
+            twinledger_dot_v1_dot_holder__service__pb2.FetchSegmentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FetchEntries(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.HolderService/FetchEntries',
+            twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesRequest.SerializeToString,
+            twinledger_dot_v1_dot_holder__service__pb2.FetchEntriesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetCollectionStatement(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.HolderService/GetCollectionStatement',
+            twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementRequest.SerializeToString,
+            twinledger_dot_v1_dot_holder__service__pb2.GetCollectionStatementResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -43,6 +43,30 @@ class HolderServiceStub:
     ]
     """The called node's signed statement about a path."""
 
+    OfferSegment: grpc.UnaryStreamMultiCallable[
+        twinledger.v1.holder_service_pb2.OfferSegmentRequest,
+        twinledger.v1.holder_service_pb2.OfferSegmentResponse,
+    ]
+    """Like OfferContent, for a segment or a seal that is staged at the caller."""
+
+    FetchSegment: grpc.UnaryStreamMultiCallable[
+        twinledger.v1.holder_service_pb2.FetchSegmentRequest,
+        twinledger.v1.holder_service_pb2.FetchSegmentResponse,
+    ]
+    """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
+
+    FetchEntries: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.holder_service_pb2.FetchEntriesRequest,
+        twinledger.v1.holder_service_pb2.FetchEntriesResponse,
+    ]
+    """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
+
+    GetCollectionStatement: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
+        twinledger.v1.holder_service_pb2.GetCollectionStatementResponse,
+    ]
+    """The called node's signed statement about a collection."""
+
 class HolderServiceAsyncStub:
     """Carries content between its holders. It is served on the peer port with the same pinned
     certificates as consensus, but over connections of its own, so that no vote waits behind a file.
@@ -67,6 +91,30 @@ class HolderServiceAsyncStub:
         twinledger.v1.holder_service_pb2.GetStatementResponse,
     ]
     """The called node's signed statement about a path."""
+
+    OfferSegment: grpc.aio.UnaryStreamMultiCallable[
+        twinledger.v1.holder_service_pb2.OfferSegmentRequest,
+        twinledger.v1.holder_service_pb2.OfferSegmentResponse,
+    ]
+    """Like OfferContent, for a segment or a seal that is staged at the caller."""
+
+    FetchSegment: grpc.aio.UnaryStreamMultiCallable[
+        twinledger.v1.holder_service_pb2.FetchSegmentRequest,
+        twinledger.v1.holder_service_pb2.FetchSegmentResponse,
+    ]
+    """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
+
+    FetchEntries: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.holder_service_pb2.FetchEntriesRequest,
+        twinledger.v1.holder_service_pb2.FetchEntriesResponse,
+    ]
+    """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
+
+    GetCollectionStatement: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
+        twinledger.v1.holder_service_pb2.GetCollectionStatementResponse,
+    ]
+    """The called node's signed statement about a collection."""
 
 class HolderServiceServicer(metaclass=abc.ABCMeta):
     """Carries content between its holders. It is served on the peer port with the same pinned
@@ -98,5 +146,37 @@ class HolderServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.holder_service_pb2.GetStatementResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.GetStatementResponse]]:
         """The called node's signed statement about a path."""
+
+    @abc.abstractmethod
+    def OfferSegment(
+        self,
+        request: twinledger.v1.holder_service_pb2.OfferSegmentRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.OfferSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.OfferSegmentResponse]]:
+        """Like OfferContent, for a segment or a seal that is staged at the caller."""
+
+    @abc.abstractmethod
+    def FetchSegment(
+        self,
+        request: twinledger.v1.holder_service_pb2.FetchSegmentRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.FetchSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.FetchSegmentResponse]]:
+        """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
+
+    @abc.abstractmethod
+    def FetchEntries(
+        self,
+        request: twinledger.v1.holder_service_pb2.FetchEntriesRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.holder_service_pb2.FetchEntriesResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.FetchEntriesResponse]]:
+        """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
+
+    @abc.abstractmethod
+    def GetCollectionStatement(
+        self,
+        request: twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.holder_service_pb2.GetCollectionStatementResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.GetCollectionStatementResponse]]:
+        """The called node's signed statement about a collection."""
 
 def add_HolderServiceServicer_to_server(servicer: HolderServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

@@ -256,6 +256,7 @@ class GetStatusResponse(google.protobuf.message.Message):
     PENDING_PROTOCOL_FIELD_NUMBER: builtins.int
     PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: builtins.int
     GROWTH_FIELD_NUMBER: builtins.int
+    PRIVATE_SERIES_FIELD_NUMBER: builtins.int
     node_id: builtins.str
     """The node's id."""
     member: builtins.str
@@ -340,6 +341,10 @@ class GetStatusResponse(google.protobuf.message.Message):
     def growth(self) -> global___Growth:
         """How fast its data grows. Absent in releases 1.0.0 and 1.1.0."""
 
+    @property
+    def private_series(self) -> global___HeldSeries:
+        """The private series that it holds; absent if there are none."""
+
     def __init__(
         self,
         *,
@@ -377,9 +382,10 @@ class GetStatusResponse(google.protobuf.message.Message):
         pending_protocol: builtins.int | None = ...,
         pending_protocol_height: builtins.int | None = ...,
         growth: global___Growth | None = ...,
+        private_series: global___HeldSeries | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]) -> typing.Literal["backed_up_at_us"] | None: ...
     @typing.overload
@@ -603,3 +609,37 @@ class ShutOutResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["members", b"members", "warnings", b"warnings"]) -> None: ...
 
 global___ShutOutResponse = ShutOutResponse
+
+@typing.final
+class HeldSeries(google.protobuf.message.Message):
+    """The private series that a node holds."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    COLLECTIONS_FIELD_NUMBER: builtins.int
+    STORED_BYTES_FIELD_NUMBER: builtins.int
+    MISSING_FILES_FIELD_NUMBER: builtins.int
+    OVERDUE_DAYS_FIELD_NUMBER: builtins.int
+    UNCONFIRMED_ERASURES_FIELD_NUMBER: builtins.int
+    collections: builtins.int
+    """The number of their collections."""
+    stored_bytes: builtins.int
+    """The size of their segments and seals."""
+    missing_files: builtins.int
+    """The files that it should have, and could not fetch."""
+    overdue_days: builtins.int
+    """The days whose segments a seal should have replaced by now."""
+    unconfirmed_erasures: builtins.int
+    """The collections in which it or a mirror of its member has not carried out an erasure."""
+    def __init__(
+        self,
+        *,
+        collections: builtins.int = ...,
+        stored_bytes: builtins.int = ...,
+        missing_files: builtins.int = ...,
+        overdue_days: builtins.int = ...,
+        unconfirmed_erasures: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["collections", b"collections", "missing_files", b"missing_files", "overdue_days", b"overdue_days", "stored_bytes", b"stored_bytes", "unconfirmed_erasures", b"unconfirmed_erasures"]) -> None: ...
+
+global___HeldSeries = HeldSeries

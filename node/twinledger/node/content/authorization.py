@@ -58,10 +58,15 @@ def require_offer(
     _require_put(state, staged, author, now_us)
 
 
+def require_expiry(expires_at_us: int, now_us: int) -> None:
+    """Refuses a staging that has expired, or would last too long."""
+    if not now_us < expires_at_us <= now_us + STAGING_US_MAX + _CLOCK_SLACK_US:
+        raise LedgerError(Code.BAD_REQUEST, "a staging must expire within the next day")
+
+
 def _require_put(state: CountedState, staged: Staged, author: IdentityRecord, now_us: int) -> None:
     reference, consortium = staged.reference, load_consortium(state)
-    if not now_us < staged.expires_at_us <= now_us + STAGING_US_MAX + _CLOCK_SLACK_US:
-        raise LedgerError(Code.BAD_REQUEST, "a staging must expire within the next day")
+    require_expiry(staged.expires_at_us, now_us)
     path = content_path(reference.path, consortium.limits.max_path_depth)
     readers = read_readers(staged.readers)
     twin = load_active_twin(state, reference.twin_id)

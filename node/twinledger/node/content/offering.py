@@ -15,7 +15,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.content.channels import NEXT_ANSWER_S, HolderChannels, Lane
 from twinledger.v1.content_service_pb2 import StageContentResponse
-from twinledger.v1.holder_service_pb2 import OfferContentRequest, OfferContentResponse
+from twinledger.v1.holder_service_pb2 import (
+    OfferContentRequest,
+    OfferContentResponse,
+    OfferSegmentRequest,
+    OfferSegmentResponse,
+)
 
 PROGRESS_S: Final = 1.0
 """How often progress is reported."""
@@ -28,7 +33,8 @@ class Offering:
     """The offers of one staged version."""
 
     channels: HolderChannels
-    request: Callable[[], OfferContentRequest]
+    request: Callable[[], OfferContentRequest | OfferSegmentRequest]
+    response: type[OfferContentResponse | OfferSegmentResponse] = OfferContentResponse
     lane: Lane
     chunk_count: int
     own: MemberName
@@ -89,7 +95,7 @@ class Offering:
     async def _offer_once(self, member: MemberName) -> None:
         now_s = asyncio.get_running_loop().time
         moved_s = now_s()
-        stream = self.channels.stream(member, self.request(), OfferContentResponse)
+        stream = self.channels.stream(member, self.request(), self.response)
         async with aclosing(stream) as answers:
             async for answer in answers:
                 if self._chunks.get(member, 0) < answer.chunks <= self.chunk_count:

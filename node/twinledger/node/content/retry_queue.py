@@ -41,19 +41,20 @@ class RetryQueue(Generic[Key]):
     _pausing: Counter[str] = field(default_factory=Counter)
     _closed: bool = False
 
-    def add(self, party: str, key: Key) -> None:
-        """Queues a task, also one that pauses. One that is under way is done once more."""
+    def add(self, party: str, key: Key) -> bool:
+        """Queues a task, also one that pauses or is under way; returns whether there was room."""
         if self._closed:
-            return
+            return False
         if key in self._running:
             self._running[key] = True
-            return
+            return True
         if key not in self._pauses and self.queued(party) + self._pausing[party] >= WAITING_MAX:
-            return
+            return False
         self._queues.setdefault(party, OrderedDict())[key] = None
         workers = self._workers.setdefault(party, set())
         if len(workers) < self.workers_each:
             workers.add(asyncio.create_task(self._work_for(party), name="content"))
+        return True
 
     def queued(self, party: str) -> int:
         """Returns how many tasks of a party wait for a worker."""

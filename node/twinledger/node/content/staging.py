@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.members import load_consortium
@@ -23,16 +23,18 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Item
 from twinledger.twins.content.rights import holders_of
 from twinledger.v1 import content_service_pb2 as pb
+from twinledger.v1.segment_service_pb2 import StageSegmentRequest
 
 MESSAGE_S: Final = 60.0
 """The deadline for each message of the author: enough for a chunk at 150 kbit/s."""
 _COPIES: Final = 2
 """The default. One lost disk then loses nothing that was acknowledged."""
 
+Request = TypeVar("Request", pb.StageContentRequest, StageSegmentRequest)
 Requests = AsyncIterator[pb.StageContentRequest]
 
 
-async def next_request(requests: Requests, part: str) -> pb.StageContentRequest:
+async def next_request(requests: AsyncIterator[Request], part: str) -> Request:
     """Returns the next message, which must have this part.
 
     Raises:
@@ -66,7 +68,7 @@ class Staging:
         """Yields progress until `copies` holders have the content on disk; 0 is the default."""
         holdings, reference = self.holdings, self.staged.reference
         await holdings.fresh()
-        copies = _copies(copies, await holdings.check(self.caller.sender, self._permit))
+        copies = wanted_copies(copies, await holdings.check(self.caller.sender, self._permit))
         item = await holdings.run(
             self.caller.sender, holdings.begin, reference, header, self.staged, self._permit
         )
@@ -116,7 +118,8 @@ class Staging:
             await self.holdings.check(self.caller.sender, self._permit)
 
 
-def _copies(wanted: int, holders: int) -> int:
+def wanted_copies(wanted: int, holders: int) -> int:
+    """Returns how many holders must have something that is staged; 0 asks for the default."""
     if wanted > holders:
         detail = f"{wanted} copies need as many members among the readers, and there are {holders}"
         raise LedgerError(Code.BAD_REQUEST, detail)

@@ -6,7 +6,7 @@ has left. They collect it again once its holder has another witness key.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -33,6 +33,24 @@ from twinledger.v1.peer_service_pb2 import PeerHello
 ANSWER_S: Final = 3.0
 """How long a caller waits for a holder's statement."""
 _PARTY: Final = "/statements"
+
+
+async def holder_answer(
+    member: str,
+    asking: Awaitable[HolderStatement],
+    kept: Callable[[], Awaitable[HolderStatement | None]],
+) -> HolderAnswer:
+    """Returns a member's statement; or why it gave none in time, with the one that is kept."""
+    try:
+        async with asyncio.timeout(ANSWER_S):
+            return HolderAnswer(member=member, statement=await asking)
+    except TimeoutError:
+        failure = error_message(LedgerError(Code.CONNECTION_LOST, f"{member} does not answer"))
+    except LedgerError as error:
+        failure = error_message(error)
+    with suppress(LedgerError):
+        return HolderAnswer(member=member, statement=await kept(), error=failure)
+    return HolderAnswer(member=member, error=failure)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -94,23 +112,10 @@ class Statements:
                 self.retries.add(holder.member, (path, holder.member))
 
     async def _answer(self, path: TwinPath, holder: Holder) -> HolderAnswer:
-        answer = HolderAnswer(member=holder.member)
-        try:
-            async with asyncio.timeout(ANSWER_S):
-                if holder.member == self.holdings.member:
-                    answer.statement.CopyFrom(await self.own(path))
-                else:
-                    answer.statement.CopyFrom(await self._ask(path, holder))
-        except TimeoutError:
-            silent = LedgerError(Code.CONNECTION_LOST, f"{holder.member} does not answer")
-            answer.error.CopyFrom(error_message(silent))
-        except LedgerError as error:
-            answer.error.CopyFrom(error_message(error))
-        if not answer.HasField("statement"):
-            with suppress(LedgerError):
-                if kept := await self._kept(path, holder.member):
-                    answer.statement.CopyFrom(kept)
-        return answer
+        asking = (
+            self.own(path) if holder.member == self.holdings.member else self._ask(path, holder)
+        )
+        return await holder_answer(holder.member, asking, partial(self._kept, path, holder.member))
 
     async def _ask(self, path: TwinPath, holder: Holder) -> HolderStatement:
         """Returns a holder's verified statement, and keeps it if it is a new confirmation."""

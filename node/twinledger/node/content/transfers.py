@@ -37,7 +37,7 @@ class Transfers:
     def __init__(self, holdings: Holdings, resources: Resources) -> None:
         """Builds the parts. They reach no other node before `follow`."""
         self._holdings, self._hello = holdings, resources.hello
-        self._channels = channels = HolderChannels(lambda: load_consortium(holdings.chain.newest))
+        self.channels = channels = HolderChannels(lambda: load_consortium(holdings.chain.newest))
         self.fetcher = Fetcher(holdings=holdings, channels=channels, hello=resources.hello)
         self.reconciler: Reconciler = Reconciler(
             holdings,
@@ -60,11 +60,11 @@ class Transfers:
         finally:
             await self.statements.retries.close()
             await cancel_and_wait(*self._urgent.values())
-            await self._channels.close()
+            await self.channels.close()
 
     def follow(self, diallings: Sequence[tuple[NodeId, Dialling]]) -> None:
         """Sets the other nodes, and how they are dialled."""
-        self._channels.follow(diallings)
+        self.channels.follow(diallings)
 
     def executed(self, written: Collection[bytes]) -> None:
         """Notes the state keys that a block wrote."""
@@ -81,7 +81,7 @@ class Transfers:
         holdings, reference = self._holdings, staged.reference
         item = await holdings.run(reference.member, holdings.store.open, reference)
         offering = Offering(
-            channels=self._channels,
+            channels=self.channels,
             request=lambda: OfferContentRequest(
                 hello=self._hello(),
                 content=staged.to_message(),
@@ -91,7 +91,7 @@ class Transfers:
             chunk_count=item.header.chunk_count,
             own=holdings.member,
         )
-        others = self._channels.reliable_first(holders_of(staged.readers) - {holdings.member})
+        others = self.channels.reliable_first(holders_of(staged.readers) - {holdings.member})
         async with aclosing(offering.run(others, copies)) as steps:
             async for step in steps:
                 yield step

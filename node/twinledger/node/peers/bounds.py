@@ -32,6 +32,7 @@ from twinledger.ledger.wire import is_repeated
 from twinledger.node.message_parts import Shape, check_parts
 from twinledger.node.peers.consensus_wire import ENTRY_BYTES_MAX
 from twinledger.node.peers.vote_signatures import SIGNATURE_BYTES_MAX
+from twinledger.twins.private.keys import ROOT_BYTES
 from twinledger.v1 import holder_service_pb2, peer_service_pb2
 
 MESSAGES_MAX: Final = 256
@@ -167,6 +168,22 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "FetchContentResponse.chunk": _up_to(CHUNK_BYTES),
     "GetContentStatusRequest.twin_id": _up_to(_KEY_BYTES),
     "GetContentStatusRequest.path": _up_to(_CONTENT_PATH_BYTES),
+    "CommitSegment.collection": _NAME,
+    "CommitSegment.root": _exactly(ROOT_BYTES),
+    "CommitSegment.file": _HASH,
+    "SealDay.collection": _NAME,
+    "SealDay.digest": _HASH,
+    "SealDay.root": _exactly(ROOT_BYTES),
+    "SealDay.file": _HASH,
+    "StagedSegment.author": _up_to(_KEY_BYTES),
+    "FetchSegmentRequest.collection": _NAME,
+    "FetchSegmentRequest.author": _up_to(_KEY_BYTES),
+    "FetchSegmentRequest.root": _exactly(ROOT_BYTES),
+    "FetchSegmentRequest.file": _HASH,
+    "FetchEntriesRequest.collection": _NAME,
+    "GetCollectionStatementRequest.collection": _NAME,
+    "FetchSegmentResponse.chunk": _up_to(CHUNK_BYTES),
+    "FetchEntriesResponse.entries": _up_to(_PARTS_MAX, each=_up_to(_CONTENT_PATH_BYTES)),
     "HolderStatement.body": _up_to(STATEMENT_BYTES_MAX),
     "HolderStatement.signature": _exactly(SIGNATURE_SIZE),
 }

@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass, field
+from functools import partial
 from typing import ClassVar, Final
 
 from twinledger.client.internal.connection import cancel_and_wait
@@ -27,6 +28,7 @@ from twinledger.node.content.offering import PROGRESS_S
 from twinledger.node.content.store_diff import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.resources import Resources
+from twinledger.node.segments.keeping import Segments
 from twinledger.node.services.peer_service import recognize
 from twinledger.v1 import holder_service_pb2 as pb
 from twinledger.v1.peer_service_pb2 import PeerHello
@@ -44,6 +46,7 @@ class HolderService:
     resources: Resources
     holdings: Holdings
     transfers: Transfers
+    segments: Segments
     quota: CpuQuota = field(default_factory=CpuQuota)
 
     @rpc(Audience.NODES, FIELDS)
@@ -96,6 +99,52 @@ class HolderService:
         with self.holdings.stream(member):
             signed = await self.transfers.statements.own(path)
         return pb.GetStatementResponse(statement=signed)
+
+    @rpc(Audience.NODES, FIELDS)
+    async def offer_segment(
+        self, request: pb.OfferSegmentRequest, certificate: bytes | None
+    ) -> AsyncIterator[pb.OfferSegmentResponse]:
+        """Fetches a staged segment or seal from the caller, while the caller waits for that."""
+        member = await self._admit(request.hello, certificate, request.min_height, fresh=True)
+        with self.holdings.stream(member):
+            async with aclosing(self.segments.staging.take(request.staged, member)) as progress:
+                async for response in progress:
+                    yield response
+
+    @rpc(Audience.NODES, FIELDS)
+    async def fetch_segment(
+        self, request: pb.FetchSegmentRequest, certificate: bytes | None
+    ) -> AsyncIterator[pb.FetchSegmentResponse]:
+        """Sends a segment or a seal, without what the caller's member has lost."""
+        member = await self._admit(request.hello, certificate, request.min_height, fresh=True)
+        exchange = self.segments.exchange
+        with self.holdings.stream(member):
+            copy = await self.holdings.check(member, partial(exchange.copy_for, request, member))
+            yield pb.FetchSegmentResponse()
+            async with aclosing(exchange.send(member, copy, member)) as chunks:
+                async for chunk in chunks:
+                    self._member_of(request.hello, certificate)
+                    yield pb.FetchSegmentResponse(chunk=chunk)
+
+    @rpc(Audience.NODES, FIELDS)
+    async def fetch_entries(
+        self, request: pb.FetchEntriesRequest, certificate: bytes | None
+    ) -> pb.FetchEntriesResponse:
+        """Returns entries of a day's segments."""
+        member = await self._admit(request.hello, certificate, request.height, fresh=False)
+        with self.holdings.stream(member):
+            answer = partial(self.segments.exchange.entries_for, request)
+            return await self.holdings.check(member, answer)
+
+    @rpc(Audience.NODES, FIELDS)
+    async def get_collection_statement(
+        self, request: pb.GetCollectionStatementRequest, certificate: bytes | None
+    ) -> pb.GetCollectionStatementResponse:
+        """Returns this node's statement on a collection."""
+        member = await self._admit(request.hello, certificate, request.min_height, fresh=False)
+        with self.holdings.stream(member):
+            signed = await self.segments.confirming.own(request.collection)
+        return pb.GetCollectionStatementResponse(statement=signed)
 
     async def _admit(
         self, hello: PeerHello, certificate: bytes | None, min_height: int, *, fresh: bool

@@ -29,6 +29,7 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.peers.former_addresses import moved_warnings
 from twinledger.node.resources import Resources
+from twinledger.node.segments.keeping import Segments
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.v1 import operator_service_pb2 as pb
@@ -57,6 +58,7 @@ class OperatorService:
     heads: Heads
     archive: Archive
     content: ContentAlarms
+    segments: Segments
     growth: GrowthWatch
     backups: BackupSender
     setup_warnings: Callable[[], list[str]]
@@ -96,6 +98,7 @@ class OperatorService:
             shut_out=self.monitors.shutting_out.members,
             clock_ahead_us=self.replica.clock.machine_ahead_us(),
             ready=not self.readiness.obstacles(),
+            private_series=self.segments.status(),
             growth=self.growth.message(with_writers=with_writers),
             backed_up_at_us=self.backups.sent_at_us,
             proposal_expires_at_us=self.monitors.proposals.next_expiry_us(
@@ -223,6 +226,7 @@ class OperatorService:
         warnings += self.connections.warnings()
         warnings += self.archive.warnings()
         warnings += self.content.warnings()
+        warnings += self.segments.warnings()
         warnings += self.setup_warnings()
         if self.resources.records.insecure:
             warnings.append("Nothing is encrypted: transport.insecure is set in node.toml.")

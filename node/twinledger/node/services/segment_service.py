@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, TRANSACTIONS, Audience, rpc
 from twinledger.node.content.holdings import Holdings
@@ -52,32 +51,32 @@ class SegmentService:
         self, requests: AsyncIterator[pb.StageSegmentRequest], caller: Caller
     ) -> AsyncIterator[pb.StageSegmentResponse]:
         """Stores a segment or a seal here and at another holder."""
-        raise LedgerError(Code.CONTENT_UNAVAILABLE, "stage")
+        return self.segments.staging.stage(requests, caller)
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def list_segments(
         self, request: pb.ListSegmentsRequest, caller: Caller
     ) -> pb.ListSegmentsResponse:
         """Returns a page of a day's entries."""
-        raise LedgerError(Code.CONTENT_UNAVAILABLE, "list_segments")
+        return await self.segments.serving.entries(request, caller)
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     def read_segment(
         self, request: pb.ReadSegmentRequest, caller: Caller
     ) -> AsyncIterator[pb.ReadSegmentResponse]:
         """Yields a whole file."""
-        raise LedgerError(Code.CONTENT_UNAVAILABLE, "read_segment")
+        return self.segments.serving.read(request, caller)
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def confirm_erasures(
         self, request: pb.ConfirmErasuresRequest, caller: Caller
     ) -> pb.ConfirmErasuresResponse:
         """Notes how far a mirror has erased."""
-        raise LedgerError(Code.CONTENT_UNAVAILABLE, "confirm_erasures")
+        return await self.segments.serving.confirm(request, caller)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_collection_status(
         self, request: pb.GetCollectionStatusRequest, caller: Caller
     ) -> pb.GetCollectionStatusResponse:
         """Returns the statement of each holder."""
-        raise LedgerError(Code.CONTENT_UNAVAILABLE, "get_collection_status")
+        return await self.segments.serving.status(request, caller)

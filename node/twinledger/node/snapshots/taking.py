@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.consensus import Index
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.rounds import Rounds
 from twinledger.node.snapshots.archive import Archive
@@ -62,6 +63,8 @@ class SnapshotTaker:
     archive: Archive
     certified: Callable[[], int]
     """Returns the newest certified height."""
+    oldest_needed: Callable[[], int] = lambda: INT_MAX
+    """Returns the oldest block with segments whose entries are stored nowhere else."""
     newest: Manifest | None = None
     """The manifest of the newest snapshot, whether or not it is offered yet."""
     _offered: Manifest | None = None
@@ -174,6 +177,7 @@ class SnapshotTaker:
             (self._offered.height if self._offered else 0) + 1,
             self._remembered.start,
             log.first_index(),
+            self.oldest_needed(),
         )
         oldest = self.archive.limit(min(log.oldest, chain.receipts_from), wanted)
         if oldest > chain.receipts_from:

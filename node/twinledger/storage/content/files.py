@@ -57,12 +57,12 @@ def seal_record(body: bytes) -> bytes:
     return len(body).to_bytes(LENGTH_BYTES) + body + checksum
 
 
-def read_record(path: Path) -> bytes | None:
+def read_record(path: Path, most: int = _MAX_RECORD_BYTES) -> bytes | None:
     """Returns the record with which a file begins; None if it is absent or damaged."""
     try:
         with path.open("rb") as file:
             length = file.read(LENGTH_BYTES)
-            size = min(int.from_bytes(length), _MAX_RECORD_BYTES)
+            size = min(int.from_bytes(length), most)
             rest = file.read(size + _CHECKSUM_BYTES)
     except OSError as error:
         if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.EIO):

@@ -75,6 +75,13 @@ class SeriesBinding:
         """Returns whether a member's node and mirrors may have its samples."""
         return is_holder(self.present_readers, member)
 
+    def lost_by(self, member: str) -> int:
+        """Returns the height at which a holder lost its last reader; 0 if it has not."""
+        if not is_holder(self.readers, member) or self.is_held_by(member):
+            return 0
+        removed = dict(self.removed)
+        return max([removed.get(it, self.erased) for it in self.readers if is_holder([it], member)])
+
     def is_read_by(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity is a reader. The twin's access rules apply as well.
 

@@ -36,6 +36,11 @@ def is_holder(readers: Iterable[str], member: str) -> bool:
     return any(each == EVERY_MEMBER or member_of_reader(each) == member for each in readers)
 
 
+def named_holders(readers: Iterable[str]) -> set[MemberName]:
+    """Returns the members of the readers other than `EVERY_MEMBER`."""
+    return {member_of_reader(each) for each in readers if each != EVERY_MEMBER}
+
+
 def first_kept_day(keep_days: int, time_us: int) -> int:
     """Returns the first day that has not expired at a time."""
     return max(time_us // DAY_US - keep_days, 0) if keep_days else 0

@@ -61,7 +61,7 @@ class ReadableFiles:
     def entries(self, collection: str, day: int, after: int) -> Sequence[SegmentEntry]:
         """Returns a day's segments after some; none unless this node knows them all."""
         with suppress_codes(*_NOT_HERE):
-            return self.held.entries(self.visibility.state, collection, day)[after:]
+            return self.held.entries(self.visibility.state, collection, day, after)
         self.lacking.add((collection, day))
         return ()
 

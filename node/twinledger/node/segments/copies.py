@@ -1,0 +1,198 @@
+"""Stores, erases and sends files, so that no member keeps or gets a binding that it has lost.
+
+A copy is kept only if, under its day's lock, the newest state knows no loss that it was not checked
+for. So an erasure that reads the state and then lists the files misses nothing. A segment is opened
+only for a loss in its range that is newer than itself. All of this blocks.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+from twinledger.ledger.content.header import CHUNK_BYTES, in_chunks
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.node.calls.readers import lift_limits
+from twinledger.node.segments.held import HeldSegments
+from twinledger.node.segments.losses import Lost
+from twinledger.storage.content.segment_files import Copy, CopyLabel, DayId
+from twinledger.twins.private.keys import slot_of
+
+
+@dataclass(slots=True)
+class Copies:
+    """The changes to this node's files. Thread-safe."""
+
+    held: HeldSegments
+
+    def lost(self, day: DayId, member: str = "") -> Lost:
+        """Returns the newest losses of a member, or the own. Raises as `HeldSegments.require`."""
+        held = self.held
+        lift_limits()
+        with held.holdings.chain.snapshot() as state:
+            collection = held.require(state, day, member)
+            return held.losses.of(state, collection, member or held.holdings.member)
+
+    # Storing.
+
+    def accept(self, copy: Copy, *, check_later: bool = False) -> bool:
+        """Keeps a draft, unless the present copy has something that it lacks.
+
+        Returns:
+            Whether the node has all of the file now that it may hold.
+
+        Raises:
+            LedgerError: CONTENT_MISMATCH, if it has neither the author's hash nor the root.
+        """
+        held, lacks = self.held, 0
+        lift_limits()
+        if not copy.label.is_original:
+            try:
+                held.opened(copy)
+            except LedgerError as error:
+                raise LedgerError(Code.CONTENT_MISMATCH, "a file differs from its root") from error
+            lacks = -1 if check_later else self._lacking_leaves(copy)
+        while True:
+            label, present = (
+                copy.label._replace(is_partial=bool(lacks)),
+                held.store.find(copy.label.id),
+            )
+            if present is not None:
+                if lacks and not self._has_less(present, lacks):
+                    return held.is_whole(present)
+                label = _merged(label, present.label)
+            if self._keep(replace(copy, label=label._replace(clean=label.as_of)), present):
+                return not lacks
+
+    def recheck(self, copy: Copy) -> bool:
+        """Marks a partial copy as whole if it lacks only what is lost by now; returns if it is."""
+        if copy.tag in self.held.damaged or self._lacking_leaves(copy):
+            return False
+        with ExitStack() as drafts:
+            label = copy.label._replace(is_partial=False)
+            return self._keep(self._written(drafts, label, self._chunks(copy)), copy)
+
+    def _has_less(self, present: Copy, lacks: int) -> bool:
+        if self.held.is_whole(present):
+            return False
+        lacked = self._lacking_leaves(present)
+        return lacks != lacked and not lacks & ~lacked
+
+    def _lacking_leaves(self, copy: Copy) -> int:
+        """Returns a bit for each position of a leaf that this member may hold and cannot read."""
+        lost = set(self.lost(copy.label.id.day).slots(copy.label.id.root))
+        with suppress_codes(Code.BAD_SEGMENT):
+            file, bits, position = self.held.opened(copy, salvage=True), bytearray(), 0
+            for row, (_, page) in zip(file.rows, file.pages(), strict=True):
+                mask = (1 << row.leaves) - 1
+                if page is not None:
+                    lacks = [it.blank and slot_of(it.key) not in lost for it in page.leaves]
+                    mask = sum(1 << at for at, is_lacking in enumerate(lacks) if is_lacking)
+                if used := position % 8:
+                    mask = mask << used | bits.pop()
+                bits += mask.to_bytes((used + row.leaves + 7) // 8, "little")
+                position += row.leaves
+            return int.from_bytes(bits, "little")
+        return -1
+
+    def _keep(self, copy: Copy, present: Copy | None) -> bool:
+        """Cleans and keeps a draft. Returns False if `present` is no longer the file's copy."""
+        store, file = self.held.store, copy.label.id
+
+        def permit(clean: int) -> bool:
+            return store.find(file) == present and not self.lost(file.day).slots(file.root, clean)
+
+        with ExitStack() as drafts:
+            while True:
+                lost = self.lost(file.day)
+                copy = self._cleaned(drafts, copy, lost) or copy
+                label = copy.label._replace(clean=max(copy.label.clean, lost.height))
+                if store.keep(replace(copy, label=label), partial(permit, label.clean)):
+                    self.held.damaged.discard(present.tag if present else b"")
+                    return True
+                if store.find(file) != present:
+                    return False
+
+    def _written(self, drafts: ExitStack, label: CopyLabel, pieces: Iterable[bytes]) -> Copy:
+        draft = drafts.enter_context(closing(self.held.store.draft(None)))
+        for piece in pieces:
+            draft.write(piece)
+        return draft.finish(label)
+
+    # Erasing.
+
+    def erase(self, day: DayId) -> None:
+        """Replaces each of a day's files that has a binding which this member has lost."""
+        store, lost, note = self.held.store, self.lost(day), f"{day.collection}/{day.day}/checked"
+        height, tags = store.note(note) or (0, [])
+        checked, unchanged, failure = set(tags), [], None
+        for name in sorted(store.names(day)):
+            try:
+                while copy := store.sole_copy(day, name):
+                    if self._erase(copy, lost, height if copy.tag in checked else 0):
+                        unchanged.append(copy.tag)
+                        break
+            except LedgerError as error:
+                failure = error
+        if failure is not None:
+            raise failure
+        if unchanged and [height, tags] != [lost.height, unchanged]:
+            with suppress(LedgerError):  # it only spares the next start from opening them again
+                store.write_note(note, [lost.height, unchanged])
+
+    def _erase(self, copy: Copy, lost: Lost, checked: int) -> bool:
+        """Returns True if a copy has nothing that is lost; otherwise it tries to replace it."""
+        was_damaged = copy.tag in self.held.damaged
+        with ExitStack() as drafts:
+            try:
+                cleaned = self._cleaned(drafts, copy, lost, checked)
+            except LedgerError:
+                if was_damaged or copy.tag not in self.held.damaged:
+                    raise
+                return False
+            if cleaned is not None and was_damaged and not cleaned.label.size:
+                self.held.store.destroy(copy.label.id.day, copy.label.id.name, copy)
+                self.held.damaged.discard(copy.tag)
+            elif cleaned is not None:
+                self._keep(cleaned, copy)
+            return cleaned is None
+
+    def _cleaned(self, drafts: ExitStack, copy: Copy, lost: Lost, checked: int = 0) -> Copy | None:
+        """Returns a draft without the lost bindings; None if the copy has none of them."""
+        label, salvage = copy.label, copy.tag in self.held.damaged
+        slots = lost.slots(label.id.root, max(label.clean, checked))
+        if not slots or not label.size:
+            return None
+        label = label._replace(clean=lost.height, is_partial=label.is_partial or salvage)
+        with suppress_codes(Code.BAD_SEGMENT):
+            file = self.held.opened(copy, salvage=salvage)
+            is_due = file.holds_any(slots)
+            return self._written(drafts, label, file.without(slots)) if is_due else None
+        # Nobody can tell what it holds. An empty file is as malformed, and as much its author's.
+        return replace(self._written(drafts, label, ()), label=label._replace(size=0))
+
+    # Sending.
+
+    def chunks_for(self, copy: Copy, member: str) -> Iterator[bytes]:
+        """Yields a file without what a member has lost, and stops if it loses more meanwhile."""
+        label, held = copy.label, self.held
+        day, root = label.id.day, label.id.root
+        lost = self.lost(day, member)
+        slots = lost.slots(root, label.clean if member == held.holdings.member else label.as_of)
+        for chunk in in_chunks(held.opened(copy).without(slots)) if slots else self._chunks(copy):
+            if self.lost(day, member).slots(root, lost.height):
+                raise held.lacking("that file as it was a moment ago")
+            yield chunk
+            lift_limits()
+
+    def _chunks(self, copy: Copy) -> Iterator[bytes]:
+        for start in range(0, copy.label.size, CHUNK_BYTES):
+            yield self.held.read(copy, start, CHUNK_BYTES)
+
+
+def _merged(new: CopyLabel, former: CopyLabel) -> CopyLabel:
+    """Returns the label of a file that came again. It stays as long, and is as old, as either."""
+    return new._replace(
+        as_of=min(new.as_of, former.as_of),
+        expires_at_us=max(new.expires_at_us, former.expires_at_us),
+    )

@@ -1,0 +1,229 @@
+"""Nodes as holders of segments and seals. All tests share a ledger, where `port` reads none."""
+
+import shutil
+from contextlib import closing, contextmanager
+
+import pytest
+
+from tests.integration.segments.holding import Ward
+from tests.support.cli.user import until
+from twinledger.client import Role, operations
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.segments import entries as entries_module
+from twinledger.segments.files import SegmentFile
+from twinledger.segments.leaves import Omission
+from twinledger.testing import TestLedger
+
+
+@pytest.fixture(scope="module")
+def ledger():
+    with TestLedger(["clinic", "insurer", "port"], protocol=3) as started:
+        yield started
+
+
+@pytest.fixture
+def ward(ledger):
+    return Ward(ledger)
+
+
+@contextmanager
+def refused(code):
+    with pytest.raises(LedgerError) as raised:
+        yield
+    assert raised.value.code is code
+
+
+def unshare(ward, twin=1):
+    ward.client.submit(operations.unshare_series(ward.twins[twin], ["pulse"], ["member:insurer"]))
+
+
+def test_two_holders_have_a_staged_file_and_nobody_reads_it_before_its_commit(ward):
+    operation, raw = ward.segment(10)
+    ward.stage(operation, raw)
+    assert ward.values("clinic") == ward.values("insurer") == [10, 11, 12]
+    ward.client.submit(operation)
+    ward.write(20, copies=1)
+    ward.until_it_has("insurer", [10, 11, 12, 20, 21, 22])
+    assert ward.read(ward.entries("insurer")[0], "insurer") == raw
+    with refused(Code.NOT_A_READER):
+        ward.read(ward.entries()[0], "port")
+    assert not ward.node("port").held.store.folder.exists()
+    assert ward.node("port").status() is None
+
+
+def test_a_node_stores_no_file_that_it_should_refuse(ward, monkeypatch):
+    operation, raw = ward.segment(10)
+    with refused(Code.CONTENT_MISMATCH):
+        ward.stage(operation, raw + b"x")
+    with refused(Code.ACCESS_DENIED):
+        ward.stage(operation, raw, "port")
+    with refused(Code.NOT_A_READER):
+        ward.stage(operation, raw, readers=["member:port"])
+    with monkeypatch.context() as patch, refused(Code.CONTENT_QUOTA):
+        patch.setattr(ward.node("insurer").held.store, "quota_bytes", 0)
+        ward.stage(operation, raw, readers=["member:insurer"])
+    unshare(ward)
+    with refused(Code.COLLECTION_CHANGED):
+        ward.stage(operation, raw)
+    assert ward.values("clinic") == ward.values("insurer") == ward.values("port") == []
+
+
+def test_writing_opens_no_page_and_lists_no_day_even_after_an_erasure(ward, monkeypatch):
+    ward.client.submit(operations.erase_series(ward.twins[1], ["pulse"]))
+    del ward.slots[1]
+    ward.write(10)
+    calls = []
+    for node in map(ward.node, ("clinic", "insurer")):
+        until(lambda it=node: it.upkeep.erased[ward.day.collection].height, "it has erased")
+        monkeypatch.setattr(node.held.store, "names", lambda day: calls.append(day) or set())
+    monkeypatch.setattr(SegmentFile, "page", lambda *_: calls.append(ward.day))
+    ward.write(20)
+    ward.read(ward.entries()[1], "insurer")
+    assert ward.day not in calls
+
+
+@pytest.mark.parametrize("source", ["clinic", "insurer", "port"])
+def test_damaged_entries_come_back_from_a_holder_or_from_any_nodes_blocks(
+    ward, monkeypatch, source
+):
+    for first in (10, 20, 30):
+        ward.write(first)
+    expected, node = ward.entries(), ward.node("insurer")
+    ward.review("insurer")
+    with node.held.store.locked(ward.day) as folder:
+        raw = (folder / "entries").read_bytes()
+        (folder / "entries").write_bytes(raw[:300] + bytes(9) + raw[309:-5])
+    page = type(node.exchange)._page
+
+    async def only_from_source(self, member, request):
+        return await page(self, member, request) if member == source else None
+
+    monkeypatch.setattr(type(node.exchange), "_page", only_from_source)
+    monkeypatch.setattr(entries_module, "search_blocks", lambda *_: ([], 0))
+    node._lacks(ward.day, None)
+    until(lambda: (folder / "entries").read_bytes() == raw, "the entries are back")
+    assert ward.entries("insurer") == expected
+    assert not node.held.lists.extend(ward.day, ward.record, [expected[0].encode()])
+
+
+def test_no_block_is_pruned_while_its_entries_cannot_be_stored(ward):
+    operation, node = ward.stage(*ward.segment(10)), ward.node("clinic")
+    with node.held.store.locked(ward.day) as folder:
+        (folder / "entries").mkdir()
+    height = ward.client.submit(operation).height
+    with refused(Code.CONTENT_UNAVAILABLE):
+        ward.review("clinic")
+    assert node.upkeep.oldest_needed() <= height
+    (folder / "entries").rmdir()
+    until(lambda: node.upkeep.oldest_needed() > height, "pruning may go on")
+
+
+def test_a_lost_binding_leaves_committed_and_staged_files_and_is_not_sent_again(ward):
+    ward.write(10)
+    ward.stage(*ward.segment(20))
+    unshare(ward)
+    ward.until_it_has("insurer", [10, 12, 20, 22])
+    assert ward.values("clinic") == [10, 11, 12, 20, 21, 22]
+    for copy in ward.copies("clinic"):
+        sent = b"".join(ward.node("clinic").exchange.copies.chunks_for(copy, "insurer"))
+        assert SegmentFile.of(sent, copy.label.id.root).page(0).leaves[1].blank
+        with refused(Code.NOT_A_READER):
+            next(ward.node("clinic").exchange.copies.chunks_for(copy, "port"))
+    ward.seal(30)
+    ward.client.submit(operations.erase_series(ward.twins[0], ["pulse"]))
+    ward.until_it_has("insurer", [12, 22, 32])
+    ward.until_it_has("clinic", [11, 12, 21, 22, 31, 32])
+
+
+def test_a_copy_that_a_crash_left_beside_its_replacement_is_destroyed(ward, tmp_path):
+    ward.write(10)
+    ward.review("insurer")
+    node = ward.node("insurer")
+    folders = node.held.store._folders(ward.day)
+    saved = [shutil.copytree(each, tmp_path / str(at)) for at, each in enumerate(folders)]
+    unshare(ward)
+    until(lambda: node.upkeep.erased[ward.day.collection].height, "it has erased")
+    for source, target in zip(saved, folders, strict=True):
+        shutil.copytree(source, target, dirs_exist_ok=True)
+    assert 11 in ward.values("insurer")
+    node.exchange.copies.erase(ward.day)
+    assert ward.values("insurer") == [10, 12]
+
+
+def test_a_poorer_copy_is_better_than_none_and_never_replaces_one_with_more(ward):
+    ward.write(10)
+    node, [entry], [copy] = ward.node("clinic"), ward.entries(), ward.copies("clinic")
+    original = SegmentFile.of(ward.read(entry), entry.root)
+    unshare(ward)
+    ward.until_it_has("insurer", [10, 12])
+    node.held.store.destroy(ward.day, copy.label.id.name, copy)
+    ward.review("clinic")
+    assert (ward.values("clinic"), node.upkeep.missing[ward.day]) == ([10, 12], 1)
+    for slots, values in [
+        (ward.slots[:1], [10, 12]),
+        ([], [10, 11, 12]),
+        (ward.slots, [10, 11, 12]),
+    ]:
+        with closing(node.held.store.draft(None)) as draft:
+            draft.write(b"".join(original.without(slots)))
+            node.exchange.copies.accept(draft.finish(copy.label))
+        assert ward.values("clinic") == values
+
+
+def test_the_scrub_has_a_damaged_file_fetched_again(ward):
+    ward.write(10)
+    node, [copy] = ward.node("clinic"), ward.copies("clinic")
+    copy.path.write_bytes(bytes(copy.path.stat().st_size))
+    ward.run(node.upkeep.scrub(ward.day.collection))
+    until(lambda: not node.held.damaged, "it is mended")
+    assert ward.values("clinic") == [10, 11, 12]
+
+
+def test_a_seal_replaces_its_segments_only_on_the_word_of_a_named_mirror(ward, monkeypatch):
+    ward.ledger.admit("insurer/mirror", Role.AUDITOR)
+    for first in (10, 20):
+        ward.write(first)
+    second, node = ward.entries()[1], ward.node("insurer")
+    ward.seal(50, [Omission.of_node(second, Code.CONTENT_UNAVAILABLE, second.root)])
+    ward.write(30)
+    ward.review("clinic")
+    assert 10 in ward.values("clinic")
+    assert ward.run(ward.transport("insurer").used_seal(*ward.day, ward.record)) is None
+    ward.answer("insurer/mirror")
+    remaining = [20, 21, 22, 30, 31, 32, 50, 51, 52]
+    ward.until_it_has("clinic", remaining)
+    ward.review("insurer")
+    assert 10 in ward.values("insurer")
+    assert "content.mirrors" in " ".join(node.warnings())
+    monkeypatch.setattr(node.held, "mirrors", {"insurer/mirror"})
+    ward.review("insurer")
+    assert ward.values("insurer") == remaining
+    ward.seal(60)
+    ward.answer()
+    ward.until_it_has("insurer", [60, 61, 62])
+    assert len(ward.entries("insurer")) == 3
+
+
+def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger):
+    kept, expiring, sealed, disputed = Ward(ledger), Ward(ledger, 3), Ward(ledger), Ward(ledger)
+    for ward in (kept, expiring, sealed, disputed):
+        ward.write(10)
+    kept.stage(*kept.segment(20))
+    kept.review("insurer")
+    assert 20 in kept.values("insurer")
+    sealed.seal(50)
+    disputed.seal(50)
+    disputed.answer(confirms=False)
+    sealed.review("clinic")
+    kept.run(ledger._nodes.skip_to(ledger._nodes.now_us + 8 * 86_400_000_000))  # without a block
+    for member in ("clinic", "insurer"):
+        kept.run(kept.node(member).upkeep._start_due_work())
+        kept.until_it_has(member, [10, 11, 12])
+        expiring.until_it_has(member, [])
+        disputed.review(member)
+        assert 10 in disputed.values(member)
+    sealed.until_it_has("clinic", [50, 51, 52])
+    kept.review("clinic")
+    assert "nobody has sealed them" in " ".join(kept.node("clinic").warnings())
+    with refused(Code.SERIES_ERASED):
+        expiring.entries()
