@@ -1,4 +1,4 @@
-"""The mirror's child processes, which replay its past and serve its public pages.
+"""The mirror's child processes, which replay its past, write its lake and serve its public pages.
 
 A child runs at low priority and cannot reach the mirror's keys through its environment. Its
 standard input is a socket to the mirror, since a database's password must not be an argument, and

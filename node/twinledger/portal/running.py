@@ -21,6 +21,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.measuring import keep_measuring
+from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.past.replay.filling import GapFiller
@@ -122,6 +123,7 @@ async def run(
             webhooks.run(),
             public.run(),
             GapFiller(database, database_url, follower.store, follower.tracker).run(),
+            PrivateSamples(database, database_url, follower).run(),
             _keep_reporting(status, follower, triggers, outputs),
             keep_measuring(folder, database, follower.tracker),
             stop.wait(),

@@ -8,6 +8,7 @@ from enum import StrEnum
 from twinledger.client import Growth, NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.position import Position
+from twinledger.mirror.lake.report import LakeReport
 
 _logger = logging.getLogger(__name__)
 
@@ -57,6 +58,7 @@ class Progress:
         past: How much of its past it can prove; None until that is known.
         growth: How fast its database grows; None likewise.
         missed_blocks: Whether it is not caught up because it has had to execute missed blocks.
+        lake: Its private samples; None while its member holds none.
     """
 
     phase: Phase = Phase.STARTING
@@ -70,6 +72,7 @@ class Progress:
     past: PastReport | None = None
     growth: Growth | None = None
     missed_blocks: bool = False
+    lake: LakeReport | None = None
 
     def not_ready(self, detail: str = "") -> LedgerError:
         """Returns the error for a request that needs a mirror which has caught up."""
@@ -183,6 +186,11 @@ class Tracker:
             await self._changed.wait()
         return self.progress.height
 
+    async def wait_for_other(self, height: int | None) -> None:
+        """Waits until the mirror serves another height, which a recovery can make a lower one."""
+        while self.progress.height == height:
+            await self._changed.wait()
+
     async def wait_until_caught_up(self) -> None:
         """Waits until the mirror serves what was certified when it reached its node."""
         while not self.progress.caught_up:
@@ -196,6 +204,10 @@ class Tracker:
     def note_past(self, report: PastReport) -> None:
         """Records how much of its past the mirror can prove."""
         self._set(replace(self.progress, past=report))
+
+    def note_lake(self, report: LakeReport) -> None:
+        """Records the state of the private samples."""
+        self._set(replace(self.progress, lake=report))
 
     def note_growth(self, growth: Growth) -> None:
         """Records how fast the database grows."""

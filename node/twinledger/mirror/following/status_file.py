@@ -31,7 +31,7 @@ _ERROR_LENGTH_MAX: Final = 300
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A running mirror's report on itself; `error` is the reason why it is waiting."""
+    """A running mirror's report on itself; `error` is the reason why it or its lake waits."""
 
     url: str
     pid: int
@@ -68,6 +68,8 @@ class StatusFile:
     ) -> None:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
+        if error is None and progress.lake:
+            error = _brief(progress.lake.problem, 2 * _ERROR_LENGTH_MAX)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
             tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),

@@ -5,4 +5,5 @@ writes them. Neither library is loaded until the member holds a collection.
 
 Reading, in this order: `manifest` (which files count), `statements` (their columns, as SQL),
 `engine` (DuckDB), `holding` (what the member must not have) and `snapshot` (what queries use).
+Writing: `keeping`, with `messages` and `node_calls`. For operators: `report` and `checking`.
 """

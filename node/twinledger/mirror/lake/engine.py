@@ -14,7 +14,6 @@ from twinledger.mirror.lake.statements import quoted
 _SETTINGS: Final[dict[str, Any]] = {
     "autoinstall_known_extensions": False,
     "autoload_known_extensions": False,
-    "memory_limit": "400MB",
     # A spilled or cached value would outlast its erasure.
     "temp_directory": "",
     "enable_external_file_cache": False,
@@ -24,8 +23,9 @@ _SETTINGS: Final[dict[str, Any]] = {
 class Engine:
     """Starts DuckDB when it is first used. Any thread may use it."""
 
-    def __init__(self, folder: Path, threads: int) -> None:
-        self._folder, self._threads = folder, threads
+    def __init__(self, folder: Path, threads: int, megabytes: int = 400) -> None:
+        self._folder = folder
+        self._settings = _SETTINGS | {"threads": threads, "memory_limit": f"{megabytes}MB"}
         self._lock = threading.Lock()
         self._database: Any = None
 
@@ -41,7 +41,7 @@ class Engine:
 
         with self._lock:
             if self._database is None:
-                database = duckdb.connect(config=_SETTINGS | {"threads": self._threads})
+                database = duckdb.connect(config=self._settings)
                 database.execute(f"SET allowed_directories = [{quoted(self._folder)}]")
                 database.execute("SET enable_external_access = false")
                 self._database = database

@@ -9,6 +9,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.lake.manifest import Head
 from twinledger.twins.private.bindings import find_numbered_twin, private_series_of
 from twinledger.twins.private.collections import Collection, changes
+from twinledger.twins.private.days import Day
 
 
 def lost_slots(state: StateView, record: Collection, member: str, revision: int) -> Iterator[int]:
@@ -19,6 +20,11 @@ def lost_slots(state: StateView, record: Collection, member: str, revision: int)
             for slot, binding in series.slots(number).items():
                 if not binding.is_held_by(member) and binding.collection == collection:
                     yield slot
+
+
+def sealed_segments(record: Day, owner: str) -> int:
+    """Returns how many of a day's segments are in a seal for which its owner vouches."""
+    return max((each.segments for each in record.seals if owner in each.vouchers), default=0)
 
 
 def is_on_chain(connection: Connection, head: Head) -> bool:

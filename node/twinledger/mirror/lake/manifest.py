@@ -5,16 +5,17 @@ that transaction also marks its segments as taken. So a kill neither loses nor d
 """
 
 import sqlite3
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from enum import StrEnum
+from hashlib import file_digest
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error
 from twinledger.segments.leaves import Omission
-from twinledger.twins.private.days import SegmentEntry
+from twinledger.twins.private.days import SegmentEntry, chain_links
 
 FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"
@@ -30,11 +31,11 @@ CREATE TABLE collections (collection PRIMARY KEY, revision);
 CREATE TABLE hidden (collection, slot, is_gone, PRIMARY KEY (collection, slot)) WITHOUT ROWID;
 CREATE INDEX hidden_left ON hidden (collection) WHERE NOT is_gone;
 CREATE TABLE days (
-    collection, day, segments, digest, source_seal DEFAULT 0, is_foreign DEFAULT 0,
-    checked_root DEFAULT x'', PRIMARY KEY (collection, day)
+    collection, day, segments, digest, sealed, dispute, source_seal, is_foreign, checked_root,
+    PRIMARY KEY (collection, day)
 ) WITHOUT ROWID;
 CREATE TABLE segments (
-    collection, day, number, height, entry, version, missed_us, retry_us,
+    collection, day, number, height, author, entry, version, missed_us, retry_us,
     PRIMARY KEY (collection, day, number)
 ) WITHOUT ROWID;
 CREATE INDEX segments_by_version ON segments (version);
@@ -42,7 +43,7 @@ CREATE INDEX segments_to_retry ON segments (retry_us) WHERE retry_us IS NOT NULL
 CREATE TABLE omissions (collection, day, segment, author, code, first_key, last_key, hours);
 CREATE INDEX omissions_by_segment ON omissions (collection, day, segment);
 CREATE TABLE files (
-    id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, rows, bytes, sha256,
+    id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, part, rows, bytes, sha256,
     first_slot, last_slot, first_us, last_us, last_height, is_summed
 );
 CREATE INDEX files_by_day ON files (kind, day, collection);
@@ -86,8 +87,30 @@ class Head(NamedTuple):
     member: str = ""
 
 
+class DayRow(NamedTuple):
+    """What the lake knows of a day.
+
+    Attributes:
+        segments: How many entries it has.
+        digest: The day's digest after those; empty if the day is to be taken again.
+        sealed: How many segments the owner has sealed.
+        dispute: A sentence on who disputes the newest seal, or nothing.
+        source_seal: The number of the last seal from which it took samples.
+        is_foreign: Whether only other members vouched for that one.
+        checked_root: The last seal that it has made, or has finished comparing.
+    """
+
+    segments: int = 0
+    digest: bytes = bytes(32)
+    sealed: int = 0
+    dispute: str = ""
+    source_seal: int = 0
+    is_foreign: bool = False
+    checked_root: bytes = b""
+
+
 class File(NamedTuple):
-    """A Parquet file. Those of one `run` continue each other's order.
+    """A Parquet file. The parts of one `run` continue each other's order.
 
     Totals can span the days up to `last_day`. Samples that are not `is_summed` are in no totals.
     """
@@ -97,16 +120,22 @@ class File(NamedTuple):
     collection: str
     day: int
     last_day: int
-    run: int
-    rows: int
-    bytes: int
-    sha256: str
-    first_slot: int
-    last_slot: int
-    first_us: int
-    last_us: int
-    last_height: int
-    is_summed: bool
+    run: int = 0
+    part: int = 0
+    rows: int = 0
+    bytes: int = 0
+    sha256: str = ""
+    first_slot: int = 0
+    last_slot: int = 0
+    first_us: int = 0
+    last_us: int = 0
+    last_height: int = 0
+    is_summed: bool = True
+
+    @property
+    def at(self) -> DayId:
+        """Its collection and its first day."""
+        return DayId(self.collection, self.day)
 
     @property
     def name(self) -> str:
@@ -124,7 +153,8 @@ class Manifest:
         if writes and not path.exists():
             path.touch(mode=0o600)
         self._connection = _connect(path if path.exists() else ":memory:")
-        try:
+        with ExitStack() as on_error:
+            on_error.callback(self.close)
             self.run("PRAGMA journal_mode = WAL" if writes else "BEGIN")
             version = self.value("PRAGMA user_version")
             if version > VERSION:
@@ -135,9 +165,7 @@ class Manifest:
                     self.close()
                     self._connection = _connect(":memory:")
                 self._connection.executescript(_TABLES)
-        except BaseException:
-            self.close()
-            raise
+            on_error.pop_all()
 
     def close(self) -> None:
         """Ends the connection, and a reader's snapshot."""
@@ -149,7 +177,9 @@ class Manifest:
 
     def stream(self, query: str, *parameters: object) -> Iterator[Any]:
         """Yields the rows of a query."""
-        return self._connection.execute(query, parameters)
+        cursor = self._connection.execute(query, parameters)
+        while rows := cursor.fetchmany(256):
+            yield from rows
 
     def value(self, statement: str, *parameters: object) -> Any:
         """Returns the first column of a query's first row, or None."""
@@ -175,8 +205,44 @@ class Manifest:
 
     def files_of(self, kind: Kind, at: DayId) -> list[File]:
         """Returns the files of exactly one day, in the order of their runs."""
-        order = "ORDER BY run, first_slot, last_slot, id"
+        order = "ORDER BY run, part"
         return self.files(f"kind = ? AND {OF_DAY} AND last_day = day {order}", kind, *at)
+
+    def insert(self, table: str, row: Sequence[object]) -> None:
+        """Adds a row."""
+        self.run(f"INSERT INTO {table} VALUES ({','.join('?' * len(row))})", *row)
+
+    def next_version(self) -> int:
+        """Raises the lake's version, and returns it."""
+        self.run("UPDATE lake SET version = version + 1")
+        return self.head.version
+
+    def has_older_readers(self, wait_ms: int) -> bool:
+        """Returns whether a snapshot from before the last commit is open, in any process.
+
+        SQLite cannot finish a checkpoint while one is, and forgets those of a killed process.
+        """
+        usual_ms = self.value("PRAGMA busy_timeout")
+        self.run(f"PRAGMA busy_timeout = {wait_ms}")
+        ((is_busy, frames, copied),) = self.run("PRAGMA wal_checkpoint(FULL)")
+        self.run(f"PRAGMA busy_timeout = {usual_ms}")
+        return bool(is_busy or copied < frames)
+
+    def day(self, at: DayId) -> DayRow:
+        """Returns what the lake knows of a day, which may be nothing."""
+        rows = self.run(f"SELECT * FROM days WHERE {OF_DAY}", *at)
+        return DayRow(*rows[0][2:]) if rows else DayRow()
+
+    def set_day(self, at: DayId, **fields: object) -> None:
+        """Changes some fields of a `DayRow`."""
+        names = ", ".join(f"{name} = ?" for name in fields)
+        self.run(f"UPDATE days SET {names} WHERE {OF_DAY}", *fields.values(), *at)
+
+    def digest(self, at: DayId, segments: int) -> bytes:
+        """Returns the digest over the entries of a day's first segments."""
+        query = f"SELECT number, entry FROM segments WHERE {OF_DAY} AND number <= ? ORDER BY number"
+        rows = self.stream(query, *at, segments)
+        return chain_links(bytes(32), (SegmentEntry.decode(*row).link for row in rows))
 
     def revision(self, collection: str) -> int:
         """Returns the revision of a collection up to which `hidden` is complete."""
@@ -202,10 +268,16 @@ def _connect(path: Path | str) -> sqlite3.Connection:
     return sqlite3.connect(path, isolation_level=None, check_same_thread=False)
 
 
+def hash_of(path: Path) -> str:
+    """Returns a file's SHA-256, in hex."""
+    with path.open("rb") as file:
+        return file_digest(file, "sha256").hexdigest()
+
+
 def damaged(folder: Path, problem: str) -> LedgerError:
     """Returns the error for a lake that must be built again."""
-    remedy = "stop the mirror and delete only that folder, which it then fills again from its node"
-    return LedgerError(Code.DATABASE_DAMAGED, f"{problem} in {folder}; {remedy}")
+    remedy = "Stop the mirror and delete only that folder. It is filled again from the node."
+    return LedgerError(Code.DATABASE_DAMAGED, f"in {folder}, {problem}", next_step=remedy)
 
 
 @contextmanager

@@ -267,7 +267,7 @@ class Lake:
     """
 
     def __init__(self, database: Database, mirror_folder: Path) -> None:
-        self.folder = (mirror_folder / FOLDER_NAME).resolve()
+        self.folder = mirror_folder.resolve() / FOLDER_NAME
         self.head = Head()
         self._database = database
         self._engine = Engine(self.folder, _THREADS)

@@ -1,0 +1,127 @@
+"""Removes from the files what the member has lost, what has expired, and what a recovery undid."""
+
+from bisect import bisect_left, bisect_right
+
+from twinledger.mirror.lake.keeping import figures
+from twinledger.mirror.lake.keeping.rows import ints, pc
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Head, Kind
+from twinledger.mirror.lake.statements import among
+from twinledger.twins.private.bindings import find_binding
+from twinledger.twins.private.collections import first_kept_day
+from twinledger.twins.private.days import find_day
+from twinledger.twins.private.keys import PART_MASK
+
+
+def erase_hidden(work: Work) -> None:
+    """Rewrites every file that has a slot which is hidden now."""
+    manifest = work.store.manifest
+    for (collection,) in manifest.run("SELECT DISTINCT collection FROM hidden WHERE NOT is_gone"):
+        slots, last_id = manifest.hidden(collection, "NOT is_gone"), 0
+        # A compaction during a pause moves rows only to a file with a greater id.
+        near = (
+            "id > ? AND collection = ? AND last_slot >= ? AND first_slot <= ? ORDER BY id LIMIT 1"
+        )
+        while files := manifest.files(near, last_id, collection, slots[0], slots[-1]):
+            last_id = files[0].id
+            _erase_in(work, files[0], slots)
+            work.pause()
+        with manifest.transaction():
+            for slot in slots:
+                query = "UPDATE hidden SET is_gone = 1 WHERE collection = ? AND slot = ?"
+                manifest.run(query, collection, slot)
+            _forget_omissions(work, collection)
+
+
+def _erase_in(work: Work, file: File, slots: list[int]) -> None:
+    store = work.store
+    near = slots[bisect_left(slots, file.first_slot) : bisect_right(slots, file.last_slot)]
+    query = f"SELECT 1 FROM {store.scan(Kind(file.kind), [file], among('slot', near))} LIMIT 1"
+    if near and store.rows(query):
+        erased = ints(near)
+        kept = (it.filter(pc.invert(pc.is_in(it["slot"], erased))) for it in store.read([file]))
+        new = store.rewrite(file, kept)
+        with store.manifest.transaction():
+            store.replace([file], new)
+
+
+def _forget_omissions(work: Work, collection: str) -> None:
+    """Stops asking for leaves that were missing only because the node had erased them first."""
+    manifest, slot = work.store.manifest, f"first_key & {~PART_MASK}"
+    erased = f"""FROM omissions WHERE collection = ? AND {slot} = last_key & {~PART_MASK}
+        AND {slot} IN (SELECT slot FROM hidden WHERE collection = ?)"""
+    segments = manifest.run(f"SELECT DISTINCT day, segment {erased}", collection, collection)
+    manifest.run(f"DELETE {erased}", collection, collection)
+    for day, number in segments:
+        at = DayId(collection, day)
+        if not manifest.omissions(at, "segment = ? AND code = ? LIMIT 1", number, MISSING):
+            query = f"UPDATE segments SET retry_us = NULL WHERE {OF_DAY} AND number = ?"
+            manifest.run(query, *at, number)
+        work.changed.add(at)
+
+
+def expire(work: Work) -> None:
+    """Drops the days that have expired."""
+    manifest, query = work.store.manifest, "SELECT day FROM days WHERE collection = ? AND day < ?"
+    for collection, record in work.collections.items():
+        first = first_kept_day(record.keep_days, work.expiry_us)
+        for (day,) in manifest.run(query, collection, first):
+            with manifest.transaction():
+                _drop(work, DayId(collection, day))
+
+
+def retake(work: Work, days: set[DayId]) -> None:
+    """Drops days so that they are taken in again. Until then queries see them as pending."""
+    store, manifest = work.store, work.store.manifest
+    with manifest.transaction():
+        corrected = {at.day for at in days if manifest.files_of(Kind.CORRECTIONS, at)}
+        targets = [file for at in days for file in manifest.files_of(Kind.CORRECTIONS, at)]
+        for at in days:
+            _drop(work, at)
+        for day in corrected:  # the totals of an earlier binding may have had these corrections
+            last = max(each.last_slot for each in targets if each.day == day)
+            files = manifest.files(
+                "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, day, last
+            )
+            for at in {each.at for each in files}:
+                samples = store.scan(Kind.SAMPLES, [each for each in files if each.at == at])
+                slots = store.rows(f"SELECT DISTINCT slot FROM {samples} ORDER BY slot")
+                figures.sum_day(store, at, [slot for (slot,) in slots])
+        manifest.run("UPDATE lake SET height = 0")
+
+
+def _drop(work: Work, at: DayId) -> None:
+    store, manifest = work.store, work.store.manifest
+    store.replace(figures.totals_with(store, at))
+    store.replace(manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at))
+    for table in ("days", "segments", "omissions"):
+        manifest.run(f"DELETE FROM {table} WHERE {OF_DAY}", *at)
+    manifest.next_version()
+
+
+def follow_other_chain(work: Work) -> None:
+    """Keeps only the days whose segments are still the ledger's, and of which nothing is gone."""
+    manifest, work.seen = work.store.manifest, Head()
+    with work.state() as state:
+        restored, days = set(), set()
+        for collection, slot in manifest.run("SELECT collection, slot FROM hidden"):
+            named = find_binding(state, slot)
+            if not named or named[2].is_held_by(work.member) or named[2].collection != collection:
+                restored.add(collection)
+        for at in map(DayId._make, manifest.run("SELECT collection, day FROM days")):
+            record, row = find_day(state, *at), manifest.day(at)
+            if (
+                at.collection in restored
+                or record is None
+                or record.digest != row.digest
+                or row.source_seal > max((each.number for each in record.seals), default=0)
+            ):
+                days.add(at)
+    retake(work, days)
+    with manifest.transaction():
+        for collection in restored:
+            manifest.run("DELETE FROM hidden WHERE collection = ?", collection)
+        manifest.run("DELETE FROM collections")
+        manifest.run("UPDATE days SET checked_root = x''")  # the answer may be lost
+        block = work.seen.block_height, work.seen.block_hash
+        manifest.run("UPDATE lake SET block_height = ?, block_hash = ?", *block)

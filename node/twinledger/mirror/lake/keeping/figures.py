@@ -1,0 +1,151 @@
+"""What the lake derives: the sample that each correction meets, and totals.
+
+All of it runs within the caller's transaction, so no query sees a correction without its effect.
+"""
+
+import heapq
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
+from typing import Any, Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.lake.keeping.rows import ORDER, table_of
+from twinledger.mirror.lake.keeping.store import Store
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import DayId, File, Kind
+from twinledger.mirror.lake.statements import TARGET, among, corrected, summed, widest
+from twinledger.twins.private.bindings import find_binding
+from twinledger.twins.private.keys import SERIES_SHIFT
+from twinledger.twins.series.totals import sample_bytes
+
+SPANS: Final = (16, 256)
+"""The days of wider totals. With them, the latest values of ten years are in about 30 files."""
+_PART_ROWS: Final = 50_000
+_MOMENT: Final = f"slot >> {SERIES_SHIFT} AS series, time_us AS moment"
+_AT_MOMENT: Final = f"ON slot >> {SERIES_SHIFT} = series AND time_us = moment"
+
+
+def apply_corrections(work: Work, day: int, samples: list[File], corrections: list[File]) -> None:
+    """Matches anew the corrections at the series and times of some new files, which count already.
+
+    A correction and its sample can be in two collections, and can arrive in any order.
+    """
+    store = work.store
+    if not (files := store.manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, day)):
+        return
+    every = store.scan(Kind.CORRECTIONS, files)
+    moments = f"""(SELECT {_MOMENT} FROM {store.scan(Kind.CORRECTIONS, corrections)} UNION
+        SELECT {_MOMENT} FROM {store.scan(Kind.SAMPLES, samples)}
+        SEMI JOIN (SELECT {_MOMENT} FROM {every}) {_AT_MOMENT})"""
+    touched = f"(FROM {every} SEMI JOIN {moments} {_AT_MOMENT})"
+    parts = -(-store.rows(f"SELECT count(*) FROM {touched}")[0][0] // _PART_ROWS)
+    matched, slots = defaultdict[DayId, list[File]](list), defaultdict[DayId, set[int]](set)
+    for part in range(parts):
+        some = f"(FROM {touched} WHERE hash(slot >> {SERIES_SHIFT}, time_us) % {parts} = {part})"
+        for at, rows in _match_part(work, day, some, slots).items():
+            matched[at] += store.write(Kind.CORRECTIONS, at, [table_of(Kind.CORRECTIONS, rows)])
+    for at, new in matched.items():
+        old = store.manifest.files_of(Kind.CORRECTIONS, at)
+        kept = f"FROM {store.scan(Kind.CORRECTIONS, old)} ANTI JOIN {moments} {_AT_MOMENT}"
+        query = f"FROM ({kept} UNION ALL {store.scan(Kind.CORRECTIONS, new)}) ORDER BY {ORDER}"
+        store.replace(old, store.write_query(Kind.CORRECTIONS, at, query))
+    for at, changed in slots.items():
+        sum_day(store, at, sorted(changed))
+
+
+def _match_part(
+    work: Work, day: int, query: str, slots: dict[DayId, set[int]]
+) -> dict[DayId, list[Any]]:
+    """Returns some corrections with their targets, and adds the slots that may have changed."""
+    store, result = work.store, defaultdict[DayId, list[Any]](list)
+    if not (corrections := store.rows(f"FROM {query} ORDER BY {ORDER}")):
+        return result
+    first, last = corrections[0][0] >> SERIES_SHIFT << SERIES_SHIFT, corrections[-1][0]
+    near = "kind = ? AND day = ? AND last_slot >= ? AND first_slot <= ?"
+    files = store.manifest.files(near, Kind.SAMPLES, day, first, last)
+    recorded = store.scan(Kind.SAMPLES, files, f"slot BETWEEN {first} AND {last}")
+    moments = f"(SELECT {_MOMENT} FROM {query})"
+    samples = store.rows(f"FROM {recorded} SEMI JOIN {moments} {_AT_MOMENT} ORDER BY {ORDER}")
+    with work.state() as state:
+
+        @cache
+        def binding(slot: int) -> tuple[DayId, object]:
+            if (named := find_binding(state, slot)) is None:
+                raise LedgerError(Code.DATA_DAMAGED, "a sample has no binding")
+            it = named[2]
+            group = slot >> SERIES_SHIFT, it.from_us, it.is_held_by(work.member)
+            return DayId(it.collection, day), group
+
+        for row in _matched(samples, corrections, lambda slot: binding(slot)[1]):
+            result[binding(row[0])[0]].append(row)
+        for slot, *_ in samples:
+            slots[binding(slot)[0]].add(slot)
+    return result
+
+
+def _matched(
+    samples: list[Any], corrections: list[Any], group_of: Callable[[int], object]
+) -> Iterator[tuple[Any, ...]]:
+    """Yields corrections with their targets, by the rule of `segments.merging.corrected`."""
+    heaps = defaultdict[object, list[Any]](list)
+    for slot, time_us, segment, position, height, _, number, _, json in samples:
+        value = sample_bytes(time_us, sample_of(number, json))
+        heaps[group_of(slot), value].append((slot, segment, position, height))
+    for row in corrections:
+        slot, time_us, segment, _, _, _, number, _, json, withdrawn, old, *_ = row
+        candidates = heaps[group_of(slot), sample_bytes(time_us, value_of(old))]
+        target = (None,) * len(TARGET)
+        if candidates and candidates[0][:2] <= (slot, segment):
+            target = heapq.heappop(candidates)
+            if not withdrawn:
+                value = sample_bytes(time_us, sample_of(number, json))
+                heapq.heappush(heaps[group_of(slot), value], target)
+        yield *row[: -len(TARGET)], *target
+
+
+def write_totals(
+    store: Store, at: DayId, totals: Sequence[File], samples: Sequence[File]
+) -> list[File]:
+    """Writes the totals over some files, without corrections."""
+    query = summed(store.scan(Kind.TOTALS, totals), store.scan(Kind.SAMPLES, samples))
+    return store.write_query(Kind.TOTALS, at, f"FROM {query} ORDER BY slot")
+
+
+def sum_day(store: Store, at: DayId, recounted: Sequence[int] = ()) -> None:
+    """Adds a day's new samples to its totals, and counts some ascending slots afresh."""
+    manifest, chosen = store.manifest, among("slot", recounted)
+    files = manifest.files_of(Kind.SAMPLES, at)
+    fresh = [each for each in files if not each.is_summed]
+    samples = store.scan(Kind.SAMPLES, fresh, f"NOT {chosen}")
+    if recounted:
+        near = [
+            it for it in files if it.first_slot <= recounted[-1] and it.last_slot >= recounted[0]
+        ]
+        changes = manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, at.day)
+        effects = store.scan(Kind.CORRECTIONS, changes, among("target_slot", recounted))
+        anew = corrected(store.scan(Kind.SAMPLES, near, chosen), effects)
+        samples = f"({samples} UNION ALL BY NAME {anew})"
+    earlier = store.scan(Kind.TOTALS, manifest.files_of(Kind.TOTALS, at), f"NOT {chosen}")
+    new = store.write_query(Kind.TOTALS, at, f"FROM {summed(earlier, samples)} ORDER BY slot")
+    store.replace(totals_with(store, at), new)
+    for each in fresh:
+        manifest.run("UPDATE files SET is_summed = 1 WHERE id = ?", each.id)
+
+
+def totals_with(store: Store, at: DayId) -> list[File]:
+    """Returns the files of totals that include a day."""
+    starts = ", ".join(str(at.day - at.day % span) for span in (1, *SPANS))
+    condition = f"kind = ? AND day IN ({starts}) AND collection = ? AND last_day >= ?"
+    return store.manifest.files(condition, Kind.TOTALS, *at)
+
+
+def sum_span(store: Store, start: DayId, span: int) -> None:
+    """Writes the totals of a span of days, unless one run has them already."""
+    last = start.day + span - 1
+    condition = "kind = ? AND collection = ? AND day BETWEEN ? AND ? AND last_day <= ?"
+    files = widest(store.manifest.files(condition, Kind.TOTALS, *start, last, last))
+    if len({each.run for each in files}) > 1:
+        new = write_totals(store, start, files, [])
+        store.replace([], [each._replace(last_day=last) for each in new])

@@ -1,0 +1,276 @@
+"""Fetches segments, judges them, and adds what counts. Authors and collections take turns."""
+
+import time
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from dataclasses import dataclass, field
+from hashlib import sha256
+from itertools import accumulate
+from typing import Final
+
+import pyarrow as pa
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.mirror.lake.keeping import figures, rows
+from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind
+from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.segments.files import SegmentFile
+from twinledger.segments.judge import Judge
+from twinledger.segments.leaves import Leaf, Omission
+from twinledger.segments.merging import as_sealed
+from twinledger.twins.private.days import SegmentEntry
+from twinledger.twins.private.keys import slot_of
+
+CALLS_MAX: Final = 8
+_OF_AUTHOR_MAX: Final = 4
+_RETRIES_MAX: Final = 2
+_ROUND_SECONDS: Final = 1.0
+_ROUND_BYTES: Final = 32 << 20
+_LISTED_MAX: Final = 256
+_CHUNK_SAMPLES: Final = 16_384
+_JUDGES_MAX: Final = 256
+_JOB: Final = "take in"
+_NOT_THERE: Final = (Code.CONTENT_UNAVAILABLE, Code.CONTENT_DAMAGED, Code.CONTENT_MISMATCH)
+_WAITING: Final = """SELECT collection, day, number FROM segments WHERE version IS NULL
+    ORDER BY row_number() OVER (PARTITION BY +collection, author ORDER BY height, number), height"""
+_RETRIES: Final = (
+    "SELECT collection, day, number FROM segments WHERE retry_us <= ? ORDER BY retry_us"
+)
+
+
+class Ranges:
+    """The keys of one segment that some omissions stand for."""
+
+    def __init__(self, omissions: Iterable[Omission]) -> None:
+        spans = sorted((each.first_key, each.last_key) for each in omissions)
+        self._firsts = [first for first, _ in spans]
+        self._lasts = list(accumulate((last for _, last in spans), max))
+
+    def covers(self, first: int, last: int) -> bool:
+        """Returns whether one of them has all keys of a range."""
+        position = bisect_right(self._firsts, first)
+        return position > 0 and last <= self._lasts[position - 1]
+
+    def clip(self, it: Omission) -> Iterator[Omission]:
+        """Yields the parts of an omission that lie within them."""
+        start, end = (
+            bisect_right(self._lasts, it.first_key - 1),
+            bisect_right(self._firsts, it.last_key),
+        )
+        for first, last in zip(self._firsts[start:end], self._lasts[start:end], strict=True):
+            yield it._replace(first_key=max(first, it.first_key), last_key=min(last, it.last_key))
+
+
+EVERYTHING: Final = Ranges([Omission(0, "", MISSING, 0, INT_MAX, 0)])
+
+
+def is_hidden(omission: Omission, hidden: set[int]) -> bool:
+    """Returns whether an omission concerns only a binding that the member has lost."""
+    slot = slot_of(omission.first_key)
+    return slot in hidden and slot == slot_of(omission.last_key)
+
+
+def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> None:
+    """Marks segments as looked at, in a transaction. The omissions replace what was missing."""
+    manifest, now_us = work.store.manifest, work.now_us
+    version = manifest.next_version()
+    for number, left_out in omissions.items():
+        query = f"DELETE FROM omissions WHERE {OF_DAY} AND segment = ? AND code = ?"
+        manifest.run(query, *at, number, MISSING)
+        for each in left_out:
+            manifest.insert("omissions", (*at, *each))
+        where = f"WHERE {OF_DAY} AND number = ?"
+        manifest.run(f"UPDATE segments SET version = ? {where}", version, *at, number)
+        if any(each.code == MISSING for each in left_out):
+            retry_later(work, at, number, now_us)
+        else:
+            manifest.run(f"UPDATE segments SET retry_us = NULL {where}", *at, number)
+    work.changed.add(at)
+
+
+def retry_later(work: Work, at: DayId, number: int, now_us: int) -> None:
+    """Asks for a segment again after a quarter of the time for which it has been missing."""
+    manifest, where = work.store.manifest, f"WHERE {OF_DAY} AND number = ?"
+    missed_us = manifest.value(f"SELECT missed_us FROM segments {where}", *at, number) or now_us
+    retry_us = now_us + min(max((now_us - missed_us) // 4, SECOND_US), HOUR_US)
+    query = f"UPDATE segments SET missed_us = ?, retry_us = ? {where}"
+    manifest.run(query, missed_us, retry_us, *at, number)
+
+
+@dataclass(slots=True, repr=False)
+class _Batch:
+    """What one transaction adds to a day."""
+
+    hidden: set[int]
+    samples: list[pa.Table] = field(default_factory=list)
+    corrections: list[pa.Table] = field(default_factory=list)
+    omissions: dict[int, list[Omission]] = field(default_factory=dict)
+    has_late_bytes: bool = False
+
+
+class Intake:
+    """Takes in the segments that the manifest lists as waiting or missing."""
+
+    def __init__(self, work: Work) -> None:
+        self._work, self._manifest = work, work.store.manifest
+        self._judges: dict[str, Judge] = {}
+        self._calls: dict[Future[bytes], tuple[DayId, SegmentEntry, str]] = {}
+        """Each with its author and collection, or with nothing if it is a retry."""
+
+    def run(self) -> bool:
+        """Takes in for about a second at most; returns whether any call has ended."""
+        work, batches, size = self._work, dict[DayId, _Batch](), 0
+        queue, end_s = self._queue(), time.monotonic() + _ROUND_SECONDS
+        while time.monotonic() < end_s and size < _ROUND_BYTES:
+            seconds = WAIT_SECONDS if self._start_calls(queue) or batches else 0
+            done = wait(self._calls, seconds, FIRST_COMPLETED).done if self._calls else ()
+            if (call := next((each for each in self._calls if each in done), None)) is None:
+                break
+            at, entry, _ = self._calls.pop(call)
+            if at not in batches:
+                batches[at] = _Batch(set(self._manifest.hidden(at.collection)))
+            with work.attempt("fetch a segment of", at):
+                size += self._take(at, entry, call, batches[at])
+        for at, batch in batches.items():
+            if batch.omissions:
+                with work.attempt(_JOB, at):
+                    self._commit(at, batch)
+        return bool(batches)
+
+    def _is_open(self, at: DayId) -> bool:
+        work = self._work
+        has_waited = work.may_try(_JOB, at) and work.may_try("fetch a segment of", at)
+        return has_waited and at != work.borrowed
+
+    def _queue(self) -> list[tuple[DayId, SegmentEntry, str]]:
+        queue, manifest = list[tuple[DayId, SegmentEntry, str]](), self._manifest
+        running = {(at, entry.number) for at, entry, _ in self._calls.values()}
+        retries = manifest.run(f"{_RETRIES} LIMIT {_LISTED_MAX // 4}", self._work.now_us)
+        for position, (collection, day, number) in enumerate(retries + manifest.run(_WAITING)):
+            at = DayId(collection, day)
+            if len(queue) < _LISTED_MAX and (at, number) not in running and self._is_open(at):
+                entry = manifest.entry(at, number)
+                turn = "" if position < len(retries) else collection + entry.origin.authors[0]
+                queue.append((at, entry, turn))
+        return queue
+
+    def _start_calls(self, queue: list[tuple[DayId, SegmentEntry, str]]) -> bool:
+        turns, before = [turn for _, _, turn in self._calls.values()], len(queue)
+        for item in list(queue):
+            at, entry, turn = item
+            has_room = turns.count(turn) < (_OF_AUTHOR_MAX if turn else _RETRIES_MAX)
+            if len(turns) < CALLS_MAX and has_room and self._is_open(at):
+                self._calls[self._work.start(NodeCalls.segment, at, entry)] = item
+                turns.append(turn)
+                queue.remove(item)
+        return len(queue) < before
+
+    def _take(self, at: DayId, entry: SegmentEntry, call: Future[bytes], batch: _Batch) -> int:
+        """Adds to a batch what the lake lacks of a segment, all or nothing; returns its size."""
+        work, number = self._work, entry.number
+        query = f"SELECT version, retry_us FROM segments WHERE {OF_DAY} AND number = ?"
+        version, retry_us = (self._manifest.run(query, *at, number) or [(1, None)])[0]
+        if at == work.borrowed or (version and not retry_us):  # its seal or its expiry came first
+            return 0
+        missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
+        file, fault = _open(entry, call)
+        if version and not missing and file is not None:  # better than another member's seal
+            work.to_retake.add(at)
+        wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
+        omissions = [Omission.of_node(entry, fault, entry.root)]
+        if file is not None:
+            tables, omissions = self._judge(at, entry, (file, fault), wanted, batch.hidden)
+        omissions = [part for each in omissions for part in _within(wanted, each)]
+        omissions = [each for each in omissions if not is_hidden(each, batch.hidden)]
+        if version and not tables and sorted(omissions) == sorted(missing):
+            retry_later(work, at, number, work.now_us)
+            return 0
+        (batch.corrections if entry.corrects else batch.samples).extend(tables)
+        batch.omissions[number] = omissions
+        batch.has_late_bytes |= bool(version)
+        return sum(each.nbytes for each in tables)
+
+    def _judge(
+        self,
+        at: DayId,
+        entry: SegmentEntry,
+        opened: tuple[SegmentFile, Code],
+        wanted: Ranges,
+        hidden: set[int],
+    ) -> tuple[list[pa.Table], list[Omission]]:
+        judge = self._judges.pop(at.collection, None) or Judge(at.collection)
+        self._judges[at.collection] = judge
+        if len(self._judges) > _JUDGES_MAX:
+            del self._judges[next(iter(self._judges))]
+        (file, fault), tables, omissions = opened, [], list[Omission]()
+        heights = {entry.number: entry.origin.height}
+        for chunk, unreadable in _chunks(file):
+            omissions += [Omission.of_node(entry, fault, node) for node in unreadable]
+            leaves = [it for it in chunk if slot_of(it.key) not in hidden] if hidden else chunk
+            if wanted is not EVERYTHING:
+                leaves = [it for it in leaves if wanted.covers(it.key, it.key)]
+            with self._work.state() as state:
+                counted, refused = judge.leaves(state, at.day, entry, leaves)
+            omissions += refused
+            if counted and entry.corrects:
+                sealed = [as_sealed(each, entry) for each in counted]
+                tables.append(rows.correction_table(sealed, heights))
+            elif counted:
+                tables.append(rows.sample_table(counted, heights, entry.number))
+        return tables, omissions
+
+    def _commit(self, at: DayId, batch: _Batch) -> None:
+        store, samples = self._work.store, batch.samples
+        if samples and len(batch.omissions) > 1:
+            samples = [rows.in_order(samples)]
+        files = store.write(Kind.SAMPLES, at, samples)
+        corrections = store.write(Kind.CORRECTIONS, at, batch.corrections)
+        with self._manifest.transaction():
+            store.replace([], [each._replace(is_summed=False) for each in files] + corrections)
+            figures.apply_corrections(self._work, at.day, files, corrections)
+            note_taken(self._work, at, batch.omissions)
+            if batch.has_late_bytes:
+                self._manifest.set_day(at, checked_root=b"")
+
+
+def _within(wanted: Ranges, omission: Omission) -> Iterator[Omission]:
+    """Like `clip`, for any keys that a false directory may claim."""
+    first, last = min(omission.first_key, INT_MAX), min(omission.last_key, INT_MAX)
+    return wanted.clip(omission._replace(first_key=first, last_key=last))
+
+
+def _open(entry: SegmentEntry, call: Future[bytes]) -> tuple[SegmentFile | None, Code]:
+    """Returns a segment's file, if it can be read, and the code for what cannot be read of it."""
+    try:
+        raw = call.result()
+    except LedgerError as error:
+        if error.code is Code.BAD_SEGMENT:
+            return None, error.code
+        if error.code not in _NOT_THERE:
+            raise
+        return None, Code.CONTENT_UNAVAILABLE
+    is_original = sha256(raw).digest() == entry.file
+    fault = Code.BAD_SEGMENT if is_original else Code.CONTENT_UNAVAILABLE
+    try:
+        return SegmentFile.of(raw, entry.root, is_original=is_original), fault
+    except LedgerError:
+        return None, fault
+
+
+def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:
+    """Yields the leaves of some pages at a time, with the nodes of those that cannot be read."""
+    leaves, unreadable, weight = list[Leaf](), list[bytes](), 0
+    for row, (node, page) in zip(file.rows, file.pages(), strict=True):
+        if page is None:
+            unreadable.append(node)
+        else:
+            leaves += page.leaves
+        if (weight := weight + row.samples + row.leaves + row.expanded // 16) >= _CHUNK_SAMPLES:
+            yield leaves, unreadable
+            leaves, unreadable, weight = [], [], 0
+    if weight:
+        yield leaves, unreadable

@@ -1,0 +1,198 @@
+"""The order of the lake's jobs: first what has arrived, then erasures, then seals and merges."""
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from twinledger.files import platform
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.ledger.names import member_of
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.lake.keeping import compaction, erasing
+from twinledger.mirror.lake.keeping.intake import Intake
+from twinledger.mirror.lake.keeping.sealing import QUIET_US, Sealing
+from twinledger.mirror.lake.keeping.store import Store
+from twinledger.mirror.lake.keeping.survey import Survey
+from twinledger.mirror.lake.keeping.work import Caller, ChainChanged, Work
+from twinledger.mirror.lake.manifest import DayId
+from twinledger.mirror.lake.messages import News, SealRequest
+from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.mirror.lake.report import LakeReport, read_report
+
+_TURN_SECONDS: Final = 0.3
+"""How long other work may keep new segments waiting."""
+_REVISIT_US: Final = 60 * SECOND_US
+_GARBAGE_FILES: Final = 64
+_READERS_WAIT_MS: Final = 500
+_REPORT_REST_FACTOR: Final = 100
+
+
+class Keeper:
+    """Keeps a lake up with its mirror's database. Call `step` until it has nothing to do."""
+
+    def __init__(
+        self,
+        folder: Path,
+        database: Database,
+        identity: str,
+        caller: Caller,
+        announce: Callable[[News], None],
+        clock_us: Callable[[], int] = platform.now_us,
+    ) -> None:
+        """Raises DATABASE_FOREIGN for another member's lake, or DATABASE_NEWER."""
+        store = Store(folder)
+        self._manifest, self._announce, head = store.manifest, announce, store.manifest.head
+        if head.member not in ("", member_of(identity)):
+            store.close()
+            raise LedgerError(Code.DATABASE_FOREIGN, f"{folder} has the samples of {head.member}")
+        self.work = Work(store, database, caller, identity, clock_us, self._pause, head)
+        self._report, self._report_s, self._urgent_s = LakeReport(), 0.0, 0.0
+        self._is_astray = False
+        self._begin()
+
+    def _begin(self) -> None:
+        """Forgets all that is not in the manifest."""
+        work = self.work
+        work.collections, work.changed, work.to_retake, work.failures = {}, set(), set(), {}
+        self._survey, self._intake, self._sealing = Survey(work), Intake(work), Sealing(work)
+        self._due_us: dict[DayId, int] = {}
+        self._changed_us: dict[DayId, int] = {}
+        self._confirmed: tuple[int, ...] = ()
+
+    def close(self) -> None:
+        """Releases the lake."""
+        self.work.store.close()
+
+    def step(self) -> bool:
+        """Does some work, and returns whether more may be ready at once."""
+        work, is_busy = self.work, False
+        try:
+            if self._is_astray or work.to_retake:
+                self._start_over()
+            if not self._is_astray:
+                is_busy = self._do_urgent()
+            if self._survey.height and not self._is_astray:
+                self._erase()
+                is_busy |= self._attend_days()
+                self._sweep(is_idle=True)
+        except ChainChanged:
+            self._is_astray = is_busy = True
+        self._tell()
+        return is_busy
+
+    def _start_over(self) -> None:
+        work = self.work
+        if work.may_try("take in again"):
+            with work.attempt("take in again"):
+                if not self._is_astray:
+                    erasing.retake(work, work.to_retake)
+                elif work.start(NodeCalls.is_caught_up).result():
+                    erasing.follow_other_chain(work)
+                    SealRequest().save(work.store.folder.parent)
+                else:  # a database that is being rebuilt will get the block again
+                    raise LedgerError(Code.MIRROR_NOT_READY)
+                self._is_astray = False
+                self._begin()
+
+    def _pause(self) -> None:
+        if time.monotonic() - self._urgent_s >= _TURN_SECONDS:
+            self._do_urgent()
+            self._sweep(is_idle=False)
+
+    def _do_urgent(self) -> bool:
+        work, is_busy = self.work, False
+        if work.may_try("follow"):
+            with work.attempt("follow"):
+                self._survey.look()
+                is_busy = self._survey.list_segments() | self._intake.run()
+                self._survey.note_progress()
+        self._tell()
+        while work.changed:
+            at = work.changed.pop()
+            self._due_us[at], self._changed_us[at] = 0, work.now_us
+            if work.may_try("merge new files of", at):
+                with work.attempt("merge new files of", at):
+                    compaction.compact_quickly(work, at)
+        self._urgent_s = time.monotonic()
+        return is_busy
+
+    def _sweep(self, *, is_idle: bool) -> None:
+        store = self.work.store
+        with self.work.attempt("destroy old files of"):
+            store.sweep(
+                is_idle=is_idle, wait_ms=_READERS_WAIT_MS * (store.garbage > _GARBAGE_FILES)
+            )
+
+    def _erase(self) -> None:
+        """Erases, and tells the node: after each change of a collection, and once a minute."""
+        work, height = self.work, self._survey.height
+        revisions = sum(each.revision for each in work.collections.values())
+        occasion = revisions, work.now_us // _REVISIT_US
+        if occasion == self._confirmed or not work.may_try("erase"):
+            return
+        with work.attempt("erase"):
+            erasing.erase_hidden(work)
+            while True:
+                erasing.expire(work)
+                if not work.store.sweep(is_idle=True, wait_ms=_READERS_WAIT_MS):
+                    return
+                done_us = work.expiry_us
+                time_us = work.finish(work.start(NodeCalls.confirm, height, done_us))
+                # Queries call a day expired by the mirror's own time, so none may go before that.
+                work.expiry_us = max(done_us, min(time_us, work.now_us))
+                if work.expiry_us // DAY_US == done_us // DAY_US:
+                    break
+            self._confirmed = occasion
+
+    def _attend_days(self) -> bool:
+        work, end_s = self.work, time.monotonic() + _TURN_SECONDS
+        request = SealRequest.load(work.store.folder.parent)
+        if request != self._sealing.request and request.height <= self._manifest.head.height:
+            self._sealing.request, self._due_us = request, dict.fromkeys(self._due_us, 0)
+        now_us = work.now_us
+        due = [at for at, time_us in self._due_us.items() if time_us <= now_us]
+        for at in due:
+            del self._due_us[at]
+            if not work.holds(at):
+                self._changed_us.pop(at, None)
+            elif (time_us := self._attend(at)) is not None:
+                self._due_us.setdefault(at, time_us)
+            if time.monotonic() > end_s:
+                break
+        return bool(due)
+
+    def _attend(self, at: DayId) -> int | None:
+        """Does the long jobs of a day, and returns when to look at it again."""
+        work, is_open = self.work, True
+        if work.may_try("seal", at):
+            with work.attempt("seal", at):
+                is_open = self._sealing.attend(at, self._survey.height)
+        if at in self._changed_us and work.may_try("compact", at):
+            with work.attempt("compact", at):
+                compaction.compact(work, at)
+                row, changed_us = self._manifest.day(at), self._changed_us[at]
+                is_quiet = work.now_us - changed_us >= QUIET_US
+                if is_quiet or row.sealed == row.segments:
+                    compaction.settle(work, at)
+                if is_quiet and self._changed_us[at] == changed_us:
+                    compaction.sum_spans(work, at)
+                    del self._changed_us[at]
+        delays_us = [it.delay_us for (_, day), it in work.failures.items() if day == at]
+        if is_open or delays_us or at in self._changed_us:
+            return work.now_us + min([_REVISIT_US, *delays_us])
+        return None
+
+    def _tell(self) -> None:
+        work, began_s, head = self.work, time.monotonic(), self._manifest.head
+        if began_s >= self._report_s:
+            self._report = read_report(self._manifest, work.now_us)
+            self._report_s = began_s + _REPORT_REST_FACTOR * (time.monotonic() - began_s)
+        for (job, at), failure in list(work.failures.items()):
+            if at and (not work.holds(at) or work.clock_us() > failure.retry_us + QUIET_US):
+                del work.failures[job, at]  # nothing needs that job any more
+        lasting = (it.problem for it in work.failures.values() if it.delay_us > SECOND_US)
+        problem = next(lasting, None)
+        self._announce(News(head, replace(self._report, height=head.height, problem=problem)))

@@ -1,0 +1,224 @@
+"""Makes a seal from the lake, and compares another's with it, one page at a time."""
+
+import heapq
+import os
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import lru_cache, partial
+from itertools import chain, compress
+from typing import Final
+
+import pyarrow as pa
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.lake.keeping.intake import Ranges, is_hidden
+from twinledger.mirror.lake.keeping.rows import leaves_of, pc
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import MISSING, DayId, Kind, hash_of
+from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.segments.files import SEAL, SegmentFile
+from twinledger.segments.leaves import Leaf, Omission, bad_segment
+from twinledger.segments.merging import first_difference, merge_hours, seal_leaves
+from twinledger.twins.private.days import Seal, SegmentEntry
+from twinledger.twins.private.keys import (
+    HOURS,
+    MISSING_KEY,
+    OMITTED_PART,
+    PART_MASK,
+    key_range,
+    slot_of,
+)
+
+OMISSIONS_MAX: Final = 500_000
+"""A day with more stays in its segments, since a seal's omissions are sorted in memory."""
+_SLICE_ROWS: Final = 1 << 15
+
+
+class Verdict(Enum):
+    """How a seal compares with the lake."""
+
+    SAME = auto()
+    FALSE = auto()
+    OUTDATED = auto()
+    """It is true, but omits as missing some bytes that the lake has."""
+    UNKNOWN = auto()
+    """It has bytes that the lake misses."""
+
+
+def by_segment(omissions: Iterable[Omission]) -> dict[int, Ranges]:
+    """Returns the keys that some omissions stand for."""
+    grouped = defaultdict[int, list[Omission]](list)
+    for each in omissions:
+        grouped[each.segment].append(each)
+    return {segment: Ranges(group) for segment, group in grouped.items()}
+
+
+def part_of(leaf: Leaf, ranges: dict[int, Ranges], *, inside: bool) -> Leaf:
+    """Returns what a seal's hour has within some keys of some segments, or outside them."""
+    named = ranges.keys() & {*leaf.segments, *(note[4] for note in leaf.notes)}
+    covered = {each for each in named if ranges[each].covers(leaf.key, leaf.key)}
+    chosen = [(each in covered) == inside for each in leaf.segments]
+    times_us, values, segments = (
+        list(compress(each, chosen)) for each in (leaf.times_us, leaf.values, leaf.segments)
+    )
+    notes = [note for note in leaf.notes if (note[4] in covered) == inside]
+    return Leaf(leaf.key, times_us, values, segments, notes)
+
+
+def _covers(ranges: dict[int, Ranges], it: Omission) -> bool:
+    return it.segment in ranges and ranges[it.segment].covers(it.first_key, it.last_key)
+
+
+def _own_omissions(work: Work, at: DayId, segments: int, hidden: set[int]) -> list[Omission]:
+    omissions = work.store.manifest.omissions(at, "segment <= ? LIMIT ?", segments, OMISSIONS_MAX)
+    if len(omissions) == OMISSIONS_MAX:
+        raise LedgerError(Code.TOO_LARGE, f"{OMISSIONS_MAX:,} or more of its leaves do not count")
+    return [each for each in omissions if not is_hidden(each, hidden)]
+
+
+@contextmanager
+def own_leaves(
+    work: Work, at: DayId, segments: int, hidden: set[int], missing: Iterable[Omission] = ()
+) -> Iterator[Iterator[Leaf]]:
+    """Yields the leaves of a seal of the lake as it is now, as if some parts were missing."""
+    store, omissions = work.store, list(missing)
+    ranges, own = by_segment(omissions), _own_omissions(work, at, segments, hidden)
+    omissions += [each for each in own if not _covers(ranges, each)]
+
+    def covered(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+        for table in tables:
+            kept = table.filter(pc.less_equal(table["segment"], segments))
+            yield from (kept.slice(it, _SLICE_ROWS) for it in range(0, len(kept), _SLICE_ROWS))
+
+    # A correction that arrives in a pause replaces the day's file, so this reads a copy.
+    corrections = store.read(store.manifest.files_of(Kind.CORRECTIONS, at))
+    copy = store.read(store.write(Kind.CORRECTIONS, at, covered(corrections)))
+    notes = _notes(copy, lru_cache(1_024)(partial(store.manifest.entry, at)))
+    with store.merging(store.manifest.files_of(Kind.SAMPLES, at)) as tables:
+        samples = _bounded(chain.from_iterable(map(leaves_of, work.paced(covered(tables)))))
+        hours = merge_hours(heapq.merge(samples, notes, key=lambda leaf: leaf.key))
+        if ranges:
+            hours = (part_of(each, ranges, inside=False) for each in hours)
+        held = (it for it in hours if (it.values or it.notes) and slot_of(it.key) not in hidden)
+        yield seal_leaves(held, omissions)
+
+
+def _bounded(pieces: Iterable[Leaf]) -> Iterator[Leaf]:
+    key = count = 0
+    for piece in pieces:
+        key, count = piece.key, len(piece.values) + (count if piece.key == key else 0)
+        if count > SEAL.page_samples:
+            raise LedgerError(Code.TOO_LARGE, "one hour of a series exceeds a seal's page")
+        yield piece
+
+
+def _notes(tables: Iterable[pa.Table], entry: Callable[[int], SegmentEntry]) -> Iterator[Leaf]:
+    for row in chain.from_iterable(table.to_pylist() for table in tables):
+        new = [] if row["withdrawn"] else [sample_of(row["number"], row["json"])]
+        note = [row["time_us"], value_of(row["old_json"]), new, row["reason"], row["segment"]]
+        key = row["slot"] | row["time_us"] // HOUR_US % HOURS
+        yield Leaf(key, notes=[[*note, entry(row["segment"]).details]])
+
+
+@dataclass(frozen=True, slots=True)
+class SealCopy:
+    """A seal's file from the node.
+
+    Reading it raises BAD_SEGMENT for its sealer's faults, and CONTENT_UNAVAILABLE for this copy's.
+    """
+
+    work: Work
+    at: DayId
+    seal: Seal
+    file: SegmentFile
+    is_original: bool
+    hidden: set[int]
+
+    def pages(self) -> Iterator[list[Leaf]]:
+        """Yields the leaves that the member may hold."""
+        for node, page in self.work.paced(self.file.pages()):
+            first, last = map(slot_of, key_range(node))
+            if first == last and first in self.hidden:
+                continue
+            leaves = (
+                [it for it in page.leaves if slot_of(it.key) not in self.hidden] if page else []
+            )
+            if page is None or any(each.blank for each in leaves):
+                raise _unreadable(self.is_original)
+            yield leaves
+
+    def add_omissions(self, leaves: Iterable[Leaf], omissions: list[Omission]) -> None:
+        """Adds the omissions in some leaves to a list. Each must name a segment and its author."""
+        for leaf in leaves:
+            if leaf.key == MISSING_KEY or leaf.key & PART_MASK == OMITTED_PART:
+                for each in map(Omission.read, leaf.notes):
+                    is_known = (
+                        0 < each.segment <= self.seal.segments and each.code in Code.__members__
+                    )
+                    entry = (
+                        self.work.store.manifest.entry(self.at, each.segment) if is_known else None
+                    )
+                    if entry is None or entry.origin.authors[0] != each.author:
+                        raise bad_segment("a seal's omission is false")
+                    omissions.append(each)
+        if len(omissions) > OMISSIONS_MAX:
+            raise LedgerError(Code.TOO_LARGE, "the seal has too many omissions")
+
+
+def _unreadable(is_original: bool) -> LedgerError:
+    code = Code.BAD_SEGMENT if is_original else Code.CONTENT_UNAVAILABLE
+    return LedgerError(code, "a part of the seal cannot be read")
+
+
+@contextmanager
+def fetched(work: Work, at: DayId, seal: Seal) -> Iterator[SealCopy]:
+    """Yields a seal whose digest is that of the lake's entries. Raises as a `SealCopy` does."""
+    manifest = work.store.manifest
+    if manifest.digest(at, seal.segments) != seal.digest:
+        raise bad_segment("the seal's digest is not its day's")
+    with work.store.temporary() as path, path.open("rb") as source:
+        work.finish(work.start(NodeCalls.download, at, seal, path))
+        is_original = hash_of(path) == seal.file.hex()
+
+        def read(start: int, length: int) -> bytes:
+            return os.pread(source.fileno(), length, start)
+
+        try:
+            file = SegmentFile(read, path.stat().st_size, seal.root, SEAL, is_original=is_original)
+        except LedgerError:
+            raise _unreadable(is_original) from None
+        yield SealCopy(work, at, seal, file, is_original, set(manifest.hidden(at.collection)))
+
+
+def compare(work: Work, at: DayId, seal: Seal) -> Verdict:
+    """Compares a seal with the lake, whose hidden slots must be those of its block or later."""
+    try:
+        with fetched(work, at, seal) as copy:
+            if _is_same(copy, []):
+                return Verdict.SAME
+            omissions: list[Omission] = []
+            for leaves in copy.pages():
+                copy.add_omissions(leaves, omissions)
+            missing = [each for each in omissions if each.code == MISSING]
+            own = _own_omissions(work, at, seal.segments, copy.hidden)
+            ranges, lacking = by_segment(missing), [each for each in own if each.code == MISSING]
+            if not all(_covers(ranges, each) for each in lacking):
+                return Verdict.UNKNOWN
+            if not _is_same(copy, missing):  # late bytes may have come since the first comparison
+                return Verdict.FALSE
+            return Verdict.SAME if sorted(missing) == sorted(lacking) else Verdict.OUTDATED
+    except LedgerError as error:
+        if error.code is not Code.BAD_SEGMENT:
+            raise
+        return Verdict.FALSE
+
+
+def _is_same(copy: SealCopy, missing: list[Omission]) -> bool:
+    with own_leaves(copy.work, copy.at, copy.seal.segments, copy.hidden, missing) as own:
+        sealed = chain.from_iterable(copy.pages())
+        return first_difference(sealed, own, copy.hidden.__contains__) is None

@@ -1,0 +1,209 @@
+"""Decides for a day whether to take it from its seal, to answer a seal, or to make one."""
+
+from typing import Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.names import member_of
+from twinledger.mirror.lake.holding import sealed_segments
+from twinledger.mirror.lake.keeping.borrowing import borrow, disputes, is_discredited, may_borrow
+from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, own_leaves
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind
+from twinledger.mirror.lake.messages import SealRequest
+from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.segments.files import SEAL, write_file
+from twinledger.twins.private.days import Day, Seal, find_day
+from twinledger.v1.private_series_pb2 import AnswerSeal, SealDay
+
+QUIET_US: Final = HOUR_US // 6
+MISSING_WAIT_US: Final = DAY_US
+RUNNING_SEGMENTS_MIN: Final = 128
+_SAMPLES_FOR_SEGMENT: Final = 500
+"""Sealing so many samples costs less than taking in one small segment."""
+_RESEAL_US_MAX: Final = 7 * DAY_US
+_STAGED_US: Final = 6 * HOUR_US
+
+
+class Sealing:
+    """Looks after the seals of one day at a time."""
+
+    def __init__(self, work: Work) -> None:
+        self.request = SealRequest()
+        self._work, self._manifest = work, work.store.manifest
+        self._borrowed: dict[DayId, bytes] = {}
+        self._verdicts: dict[DayId, tuple[object, Verdict]] = {}
+        """The last verdict that is not final, and what it rested on."""
+        self._sent: dict[DayId, int] = {}
+        self._replaced: dict[DayId, int] = {}
+        """A false seal is replaced only once, so that two mirrors which differ come to rest."""
+
+    def attend(self, at: DayId, surveyed: int) -> bool:
+        """Does what is due for a day; returns whether time alone could make more of it due."""
+        work, record = self._work, self._record(at)
+        if record is None or not self._manifest.day(at).segments:
+            return False
+        last = record.seals[-1] if record.seals else None
+        if last and last.height > surveyed:  # the lake may not know all that its sealer erased
+            return True
+        is_outdated, owner = False, work.collections[at.collection].owner
+        if last:
+            self._note(at, record, owner)
+            self._borrow(at, record)
+            if at in work.to_retake:
+                return True
+            if self._first_waiting(at) > last.segments and work.may_try("check the seal of", at):
+                with work.attempt("check the seal of", at):
+                    is_outdated = self._answer(at, last) is Verdict.OUTDATED
+        is_unsealed = owner == work.member and sealed_segments(record, owner) < record.segments
+        if is_unsealed or (is_outdated and owner == work.member):
+            self._seal_if_due(at, record, is_outdated)
+        is_unchecked = last is not None and self._manifest.day(at).checked_root != last.root
+        return is_unsealed or is_unchecked or self._misses(at, record.segments)
+
+    def _record(self, at: DayId) -> Day | None:
+        with self._work.state() as state:
+            return find_day(state, *at)
+
+    def _note(self, at: DayId, record: Day, owner: str) -> None:
+        row, last = self._manifest.day(at), record.seals[-1]
+        sealed, dispute = sealed_segments(record, owner), ""
+        if last.disputed:
+            dispute = f"The seal by {last.sealer} is disputed by {', '.join(last.disputed)}"
+        if (sealed, dispute) != (row.sealed, row.dispute):
+            self._manifest.set_day(at, sealed=sealed, dispute=dispute)
+        for each in record.seals:
+            if each.number == row.source_seal and is_discredited(each, self._work.member):
+                self._work.to_retake.add(at)
+
+    def _misses(self, at: DayId, segments: int) -> bool:
+        return bool(
+            self._manifest.omissions(at, "segment <= ? AND code = ? LIMIT 1", segments, MISSING)
+        )
+
+    def _first_waiting(self, at: DayId) -> int:
+        query = f"SELECT min(number) FROM segments INDEXED BY segments_by_version WHERE {OF_DAY}"
+        first = self._manifest.value(f"{query} AND version IS NULL", *at)
+        return int(first or self._manifest.day(at).segments + 1)
+
+    def _borrow(self, at: DayId, record: Day) -> None:
+        work, row, job = self._work, self._manifest.day(at), "use the seal of"
+        if not work.may_try(job, at):
+            return
+        with work.attempt(job, at):
+            if not self._misses(at, record.seals[-1].segments):
+                return
+            seal = work.finish(work.start(NodeCalls.used_seal, at, record))
+            if (
+                seal is None
+                or seal.number <= row.source_seal
+                or self._borrowed.get(at) == seal.root
+            ):
+                return
+            if may_borrow(work, at, seal):
+                if row.is_foreign:  # a day rests on one such seal, whose disputes are watched
+                    work.to_retake.add(at)
+                    return
+                borrow(work, at, seal)
+                self._borrowed[at] = seal.root
+
+    def _answer(self, at: DayId, seal: Seal) -> Verdict | None:
+        work, row = self._work, self._manifest.day(at)
+        if row.checked_root == seal.root or row.is_foreign or disputes(seal, work.member):
+            return None
+        basis = seal.root, self._version(at, seal.segments)
+        if at not in self._verdicts or self._verdicts[at][0] != basis:
+            self._verdicts[at] = basis, compare(work, at, seal)
+        verdict = self._verdicts[at][1]
+        if verdict in (Verdict.OUTDATED, Verdict.UNKNOWN):
+            return verdict
+        has_vouched = seal.sealer == work.identity or work.member in map(member_of, seal.confirmed)
+        confirms, newest = verdict is Verdict.SAME, self._record(at)
+        is_open = newest is not None and any(
+            each.root == seal.root and not disputes(each, work.member) for each in newest.seals
+        )
+        if is_open and not (confirms and (has_vouched or seal.number <= row.source_seal)):
+            answer = AnswerSeal(
+                **at._asdict(), number=seal.number, root=seal.root, confirms=confirms
+            )
+            work.finish(work.start(NodeCalls.answer, answer))
+        self._note_checked(at, seal.root, seal.segments, basis[1])
+        del self._verdicts[at]
+        return verdict
+
+    def _version(self, at: DayId, segments: int) -> object:
+        """Returns something that changes with what the lake has of a day's first segments."""
+        newest = f"SELECT max(version) FROM segments WHERE {OF_DAY} AND number <= ?"
+        omitted = f"SELECT count(*) FROM omissions WHERE {OF_DAY} AND segment <= ?"
+        return [self._manifest.value(each, *at, segments) for each in (newest, omitted)]
+
+    def _note_checked(self, at: DayId, root: bytes, segments: int, version: object) -> None:
+        if self._version(at, segments) == version:  # or else late bytes came meanwhile
+            self._manifest.set_day(at, checked_root=root)
+
+    def _seal_if_due(self, at: DayId, record: Day, is_outdated: bool) -> None:
+        work, row = self._work, self._manifest.day(at)
+        last, sealed = (
+            record.seals[-1] if record.seals else None,
+            sealed_segments(record, work.member),
+        )
+        is_false = last is not None and disputes(last, work.member)
+        number, count = last.number + 1 if last else 1, self._sealable(at, sealed)
+        if count < (last.segments if last else 1) or self._sent.get(at, 0) >= number:
+            return
+        is_compared = is_outdated or (last and row.checked_root == last.root and not is_false)
+        if self._misses(at, sealed) and not is_compared:
+            raise LedgerError(Code.CONTENT_UNAVAILABLE, "a new seal could lack what an older has")
+        if is_false and self._replaced.get(at) == count:
+            return
+        if is_false or self._is_due(at, last, range(sealed + 1, count + 1), is_outdated):
+            self._seal(at, number, count)
+            if is_false:
+                self._replaced[at] = count
+
+    def _sealable(self, at: DayId, sealed: int) -> int:
+        """Returns how many segments come before the first for which it is worth waiting."""
+        given_up = self.request.height if self.request.omits_missing else 0
+        query = f"""SELECT min(number) FROM segments INDEXED BY segments_to_retry WHERE {OF_DAY}
+            AND retry_us IS NOT NULL AND missed_us > ? AND height > ? AND number > ?"""
+        since_us = self._work.now_us - MISSING_WAIT_US
+        awaited = self._manifest.value(query, *at, since_us, given_up, sealed)
+        return int(min(filter(None, (awaited, self._first_waiting(at))))) - 1
+
+    def _is_due(self, at: DayId, last: Seal | None, new: range, is_outdated: bool) -> bool:
+        manifest, now_us, asked = self._manifest, self._work.now_us, self.request.height
+        if is_outdated and last and (last.height <= asked or now_us - last.time_us >= QUIET_US):
+            return True
+        if not new:
+            return False
+        first, oldest, newest = (manifest.entry(at, it).origin for it in (1, new[0], new[-1]))
+        if oldest.height <= asked <= manifest.head.height:
+            return True
+        end_us = max((at.day + 1) * DAY_US, first.block_time_us)
+        # Each late segment costs the whole day again, so the intervals double.
+        again_us = last.time_us + min(last.time_us - end_us, _RESEAL_US_MAX) if last else 0
+        quiet_us = min(newest.block_time_us, oldest.block_time_us + 2 * DAY_US)
+        if now_us >= max(max(end_us, quiet_us) + QUIET_US, again_us):
+            return True
+        if len(new) < RUNNING_SEGMENTS_MIN or now_us - oldest.block_time_us < QUIET_US:
+            return False
+        samples = sum(each.rows for each in manifest.files_of(Kind.SAMPLES, at))
+        return len(new) >= min(new.start - 1, samples // _SAMPLES_FOR_SEGMENT)
+
+    def _seal(self, at: DayId, number: int, count: int) -> None:
+        work, manifest = self._work, self._manifest
+        hidden, version = set(manifest.hidden(at.collection)), self._version(at, count)
+        with work.store.temporary() as path:
+            with own_leaves(work, at, count, hidden) as leaves, path.open("r+b") as file:
+                root, digest, _ = write_file(leaves, file.write, SEAL)
+            record = self._record(at)
+            if record is None or any(each.number >= number for each in record.seals):
+                return  # another mirror of this member was faster
+            seal = SealDay(**at._asdict(), number=number, segments=count, root=root, file=digest)
+            seal.digest, readers = (
+                manifest.digest(at, count),
+                work.collections[at.collection].readers,
+            )
+            work.finish(work.start(NodeCalls.seal, seal, path, readers, work.now_us + _STAGED_US))
+        self._sent[at] = number
+        self._note_checked(at, root, count, version)

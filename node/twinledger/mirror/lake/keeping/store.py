@@ -1,0 +1,228 @@
+"""Writes, reads and destroys the lake's files.
+
+No file is changed. One that the manifest no longer names is overwritten before it is deleted, also
+after a mere compaction, because its samples may be erased later.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import chain, count, groupby, islice
+from pathlib import Path
+from typing import Any, Final
+
+import pyarrow as pa
+from pyarrow import parquet
+
+from twinledger.files import platform
+from twinledger.mirror.lake import statements
+from twinledger.mirror.lake.engine import Engine
+from twinledger.mirror.lake.keeping.rows import SCHEMAS, merged, pc
+from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged, hash_of
+
+GROUP_ROWS: Final = 1 << 17
+"""A query for one series reads a whole row group."""
+FILE_GROUPS: Final = 16
+"""An erasure rewrites a whole file."""
+_GROUP_BYTES: Final = 16 << 20
+_READ_ROWS_MIN: Final = 1_024
+_READS_OF_GROUP: Final = 8
+_DELTAS: Final = ("slot", "time_us", "segment", "position", "height")
+_ZEROS: Final = bytes(1 << 20)
+_TEMPORARY: Final = "temporary"
+
+
+class Store:
+    """The lake's one writer.
+
+    Attributes:
+        pinned: The runs that a long job is reading, which no compaction may replace.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        """Opens or makes a lake. What a kill has left is destroyed by the first `sweep`."""
+        folder.mkdir(mode=0o700, exist_ok=True)
+        self.folder, self.manifest = folder, Manifest(folder, writes=True)
+        self.pinned: set[int] = set()
+        self._engine = Engine(folder, threads=1, megabytes=2_000)
+        self._created: set[Path] = set()
+        self._dropped: set[Path] = set()
+        last = self.manifest.value("SELECT max(id) FROM files") or 0
+        for path in chain(folder.glob("*/*-[0-9]*.parquet"), folder.glob(f"{_TEMPORARY}/seal-*")):
+            last = max(last, _id_of(path))
+            if not self._is_listed(path):
+                self._dropped.add(path)
+        self._ids = count(last + 1)
+
+    def close(self) -> None:
+        """Releases the manifest."""
+        self._engine.close()
+        self.manifest.close()
+
+    def write(self, kind: Kind, at: DayId, tables: Iterable[pa.Table]) -> list[File]:
+        """Writes ordered rows as a run of files, which count once they are given to `replace`."""
+        groups, files = _row_groups(tables), list[File]()
+        for first in groups:
+            file = self._write(kind, at, chain([first], islice(groups, FILE_GROUPS - 1)))
+            files.append(file._replace(run=files[0].id if files else file.id, part=len(files)))
+        return files
+
+    def rewrite(self, file: File, tables: Iterable[pa.Table]) -> list[File]:
+        """Writes the file that takes another's place in its run; none if there is no row."""
+        groups = _row_groups(tables)
+        if (first := next(groups, None)) is None:
+            return []
+        new = self._write(Kind(file.kind), file.at, chain([first], groups))
+        kept = {name: getattr(file, name) for name in ("last_day", "run", "part", "is_summed")}
+        return [new._replace(**kept)]
+
+    def _write(self, kind: Kind, at: DayId, groups: Iterable[pa.Table]) -> File:
+        file = File(next(self._ids), kind, at.collection, at.day, at.day)
+        path, rows = self._create(file.name), 0
+        slots, times, heights = list[int](), list[int](), list[int]()
+        options: dict[str, Any] = {
+            "use_dictionary": [name for name in SCHEMAS[kind].names if name not in _DELTAS],
+            "column_encoding": dict.fromkeys(_DELTAS, "DELTA_BINARY_PACKED"),
+            "write_statistics": list(_DELTAS),
+            "max_rows_per_page": GROUP_ROWS,
+            "store_schema": False,
+        }
+        with path.open("r+b") as output:
+            with parquet.ParquetWriter(output, SCHEMAS[kind], compression="zstd", **options) as it:
+                for group in groups:
+                    it.write_table(group)
+                    rows += len(group)
+                    for name, seen in (("slot", slots), ("time_us", times), ("height", heights)):
+                        seen.extend(pc.min_max(group[name]).as_py().values())
+            output.flush()
+            platform.sync(output.fileno())
+        platform.sync_directory(path.parent)
+        file = file._replace(rows=rows, bytes=path.stat().st_size, sha256=hash_of(path))
+        file = file._replace(first_slot=min(slots), last_slot=max(slots), last_height=max(heights))
+        return file._replace(first_us=min(times), last_us=max(times))
+
+    def _create(self, name: str) -> Path:
+        path = self.folder / name
+        if not path.parent.exists():
+            path.parent.mkdir(mode=0o700)
+            platform.sync_directory(self.folder)
+        self._created.add(path)
+        path.touch(mode=0o600, exist_ok=False)
+        return path
+
+    @contextmanager
+    def temporary(self) -> Iterator[Path]:
+        """Yields an empty file for a seal, and destroys it."""
+        path = self._create(f"{_TEMPORARY}/seal-{next(self._ids)}")
+        try:
+            yield path
+        finally:
+            _destroy(path)
+
+    def replace(self, old: Iterable[File], new: Iterable[File] = ()) -> None:
+        """Changes which files count, within a transaction of the manifest."""
+        for file in old:
+            self.manifest.run("DELETE FROM files WHERE id = ?", file.id)
+            self._dropped.add(self.folder / file.name)
+        for file in new:
+            self.manifest.insert("files", file)
+
+    def read(self, files: Iterable[File]) -> Iterator[pa.Table]:
+        """Yields the rows of files in small tables. No damage passes into a new file or a seal."""
+        for file in files:
+            path = self.folder / file.name
+            if not path.exists() or hash_of(path) != file.sha256:
+                raise damaged(self.folder, f"{file.name} is not as it was written")
+            with parquet.ParquetFile(path) as source:
+                for group in range(source.num_row_groups):
+                    rows = source.metadata.row_group(group).num_rows // _READS_OF_GROUP + 1
+                    size = max(rows, _READ_ROWS_MIN)
+                    for batch in source.iter_batches(size, [group], use_threads=False):
+                        yield pa.Table.from_batches([batch])
+
+    @contextmanager
+    def merging(self, files: list[File]) -> Iterator[Iterator[pa.Table]]:
+        """Yields the rows of some runs of a day in order, and pins these runs meanwhile."""
+        runs = runs_of(files)
+        self.pinned |= runs.keys()
+        try:
+            yield merged(map(self.read, runs.values()))
+        finally:
+            self.pinned -= runs.keys()
+
+    def scan(self, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
+        """Returns the query for the rows of some files."""
+        return statements.scan(self.folder, kind, files, condition)
+
+    def rows(self, query: str) -> list[Any]:
+        """Returns the rows of a DuckDB query."""
+        with self._engine.cursor() as cursor:
+            return list(cursor.execute(query).fetchall())
+
+    def write_query(self, kind: Kind, at: DayId, query: str) -> list[File]:
+        """Writes the rows of a DuckDB query as a run."""
+        with self._engine.cursor() as cursor:
+            batches = cursor.execute(query).to_arrow_reader(GROUP_ROWS // _READS_OF_GROUP + 1)
+            return self.write(kind, at, (pa.Table.from_batches([each]) for each in batches))
+
+    def sweep(self, *, is_idle: bool, wait_ms: int = 0) -> bool:
+        """Destroys the files that count no more, unless a query may read one; returns if it did.
+
+        While no job is writing, it also destroys those that never came to count.
+        """
+        if is_idle:
+            self._dropped |= {each for each in self._created if not self._is_listed(each)}
+            self._created.clear()
+        if self._dropped and self.manifest.has_older_readers(wait_ms):
+            return False
+        folders = {each.parent for each in self._dropped}
+        for path in list(self._dropped):
+            if not self._is_listed(path):  # its transaction may have failed
+                _destroy(path)
+            self._dropped.remove(path)
+        for folder in folders:
+            with suppress(OSError):
+                folder.rmdir()
+        return True
+
+    @property
+    def garbage(self) -> int:
+        """How many files wait to be destroyed."""
+        return len(self._dropped)
+
+    def _is_listed(self, path: Path) -> bool:
+        return bool(self.manifest.value("SELECT 1 FROM files WHERE id = ?", _id_of(path)))
+
+
+def runs_of(files: Iterable[File]) -> dict[int, list[File]]:
+    """Groups files that are in the order of their runs."""
+    return {run: list(parts) for run, parts in groupby(files, lambda each: each.run)}
+
+
+def _id_of(path: Path) -> int:
+    return int(path.stem.rpartition("-")[2])
+
+
+def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+    waiting, rows, size = [], 0, 0
+    for table in filter(len, tables):
+        row_bytes, rest = table.nbytes // len(table), table
+        while len(rest):
+            room = min(GROUP_ROWS - rows, (_GROUP_BYTES - size) // row_bytes + 1)
+            part, rest = rest.slice(0, room), rest.slice(min(room, len(rest)))
+            waiting.append(part)
+            rows, size = rows + len(part), size + len(part) * row_bytes
+            if rows >= GROUP_ROWS or size >= _GROUP_BYTES:
+                yield pa.concat_tables(waiting)
+                waiting, rows, size = [], 0, 0
+    if waiting:
+        yield pa.concat_tables(waiting)
+
+
+def _destroy(path: Path) -> None:
+    with suppress(FileNotFoundError), path.open("r+b") as file:
+        for left in range(os.fstat(file.fileno()).st_size, 0, -len(_ZEROS)):
+            file.write(_ZEROS[:left])
+        file.flush()
+        platform.sync_data(file.fileno())
+    path.unlink(missing_ok=True)

@@ -1,0 +1,84 @@
+"""What the lake's writer asks of the node. The mirror makes these calls, since it has the key."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import aclosing
+from pathlib import Path
+from typing import Final
+
+from twinledger.client import Ledger
+from twinledger.client.internal.connection import transport_of
+from twinledger.client.internal.writing import sender_of
+from twinledger.mirror.lake.manifest import DayId
+from twinledger.twins.private.days import Day, Seal, SegmentEntry
+from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.private_series_pb2 import AnswerSeal, SealDay
+
+_STAGING_SECONDS: Final = 120.0
+
+
+class NodeCalls:
+    """The calls of one mirror, which the node knows by a name. They are evenly spaced."""
+
+    def __init__(
+        self,
+        ledger: Callable[[], Awaitable[Ledger]],
+        is_caught_up: Callable[[], bool],
+        name: str,
+        calls_per_second: float,
+    ) -> None:
+        self._connected, self._is_caught_up, self._name = ledger, is_caught_up, name
+        self._spacing_s, self._next_s = 1 / calls_per_second, 0.0
+
+    async def is_caught_up(self) -> bool:
+        """Returns whether the mirror's database has reached its node."""
+        return self._is_caught_up()
+
+    async def entries(
+        self, at: DayId, record: Day, after: int, digest: bytes
+    ) -> list[SegmentEntry]:
+        """Returns the entries that lead from a digest to a day's record."""
+        return await transport_of(await self._ledger()).entries(*at, record, after, digest)
+
+    async def segment(self, at: DayId, entry: SegmentEntry) -> bytes:
+        """Returns a segment's file, unchecked."""
+        pieces = transport_of(await self._ledger()).read(*at, entry, self._name)
+        return b"".join([each async for each in pieces])
+
+    async def used_seal(self, at: DayId, record: Day) -> Seal | None:
+        """Returns the seal from which the node answers."""
+        return await transport_of(await self._ledger()).used_seal(*at, record)
+
+    async def download(self, at: DayId, seal: Seal, path: Path) -> None:
+        """Fills an empty file with a seal, unchecked."""
+        transport = transport_of(await self._ledger())
+        with await asyncio.to_thread(path.open, "r+b") as file:
+            async with aclosing(transport.read(*at, seal, self._name)) as pieces:
+                async for piece in pieces:
+                    await asyncio.to_thread(file.write, piece)
+
+    async def seal(
+        self, operation: SealDay, path: Path, readers: Sequence[str], expires_at_us: int
+    ) -> None:
+        """Stages a seal and commits it. One copy is enough, because the segments still exist."""
+        transport = transport_of(await self._ledger())
+        with await asyncio.to_thread(path.open, "rb") as file:
+            await transport.stage(
+                operation, file, readers, expires_at_us, copies=1, timeout_seconds=_STAGING_SECONDS
+            )
+        await sender_of(await self._ledger()).commit([Operation(seal_day=operation)])
+
+    async def answer(self, operation: AnswerSeal) -> None:
+        """Confirms or disputes a seal."""
+        await sender_of(await self._ledger()).commit([Operation(answer_seal=operation)])
+
+    async def confirm(self, height: int, time_us: int) -> int:
+        """States how far the lake has erased, and returns the time by which days expire."""
+        return await transport_of(await self._ledger()).confirm(self._name, height, time_us)
+
+    async def _ledger(self) -> Ledger:
+        now_s = time.monotonic()
+        self._next_s = max(self._next_s + self._spacing_s, now_s)
+        await asyncio.sleep(self._next_s - now_s)
+        return await self._connected()
