@@ -8,10 +8,18 @@ from typing import Any
 
 import click
 
+from twinledger.cli.mirror.lake import lake_status, lake_text
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_table, progress_bar, spinner, wants_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_table,
+    print_warnings,
+    progress_bar,
+    spinner,
+    wants_json,
+)
 from twinledger.client import proofs
 from twinledger.consortium.witnesses import member_of
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -19,10 +27,12 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import record_to_json
 from twinledger.mirror.database.checking import Report, check
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.findings import Finding
+from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX, Finding
 from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.link import Link
+from twinledger.mirror.lake.checking import check_lake
+from twinledger.mirror.lake.manifest import FOLDER_NAME
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.phrases import plural
@@ -70,15 +80,23 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
         if repair:
             with closing(Writer(database, chain_id)) as writer:
                 checked = _check(database, connection)
+                of_lake = check_lake(database, files.folder / FOLDER_NAME, repairs=True)
                 result = _repair(database, writer, checked.report, connection)
         else:
             checked, result = _check(database, connection), _Repair()
-    report = checked.report
+            of_lake = check_lake(database, files.folder / FOLDER_NAME)
+    report, (lake, warnings) = _with_findings(checked.report, of_lake), lake_status(files.folder)
+    checked = replace(checked, report=report)
     if wants_json():
-        print_json(_report_json(checked, result))
+        print_json(_report_json(checked, result) | ({"lake": asdict(lake)} if lake else {}))
     else:
         _print(checked)
         _print_repair(result)
+        if lake:
+            click.echo(f"Private samples: {lake_text(lake)}.")
+        if repair and of_lake:
+            click.echo("Start the mirror: it takes the damaged days of private samples again.")
+    print_warnings(warnings)
     if result.damaged_heights:
         heights = _heights_text(result.damaged_heights)
         message = (
@@ -105,8 +123,12 @@ def _check(database: Database, connection: Connection) -> _Checked:
     if proven.claim.header == header:
         return _Checked(report, header, tuple(member_of(name) for name, _ in proven.signers))
     finding = Finding("blocks", str(header.height), "is not a block that the members certified")
-    findings, count = (finding, *report.findings), report.finding_count + 1
-    return _Checked(replace(report, findings=findings, finding_count=count), header, ())
+    return _Checked(_with_findings(report, [finding]), header, ())
+
+
+def _with_findings(report: Report, more: list[Finding]) -> Report:
+    findings = (*more[:FINDINGS_IN_A_TABLE_MAX], *report.findings)
+    return replace(report, findings=findings, finding_count=report.finding_count + len(more))
 
 
 def _stored_proof(raw: bytes | None, chain_id: bytes) -> Proven | None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
+from twinledger.cli.mirror.lake import lake_status, lake_text
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
@@ -26,6 +27,7 @@ from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.measuring import growth_log
 from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
 from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.lake.report import LakeReport
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
 
 _USUAL_LAG: Final = 10
@@ -51,6 +53,7 @@ class Status:
     webhooks: tuple[WebhookReport, ...] = ()
     public_url: str | None = None
     growth: Growth = field(default_factory=Growth)
+    lake: LakeReport | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -70,6 +73,8 @@ def status(connection: Connection, files: Files) -> None:
             report.warnings += [each for each in problems if each]
             _add_outputs(report, running.outputs or OutputReport(), files.folder)
         _add_database(report, database, connection.target.trusted.chain_id)
+    report.lake, warnings = lake_status(files.folder)
+    report.warnings += warnings
     _add_ledger(report, connection)
     if report.certified_height is not None and report.history_height is not None:
         report.blocks_behind = max(0, report.certified_height - report.history_height)
@@ -199,6 +204,7 @@ def _print(report: Status, *, sees_disk: bool) -> None:
             ("certified", _certified_text(report)),
             ("whole history", bodies),
             *_past_fields(report),
+            *([("private samples", lake_text(report.lake))] if report.lake else []),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
             *([("public pages", report.public_url)] if report.public_url else []),

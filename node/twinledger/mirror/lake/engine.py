@@ -1,5 +1,6 @@
 """DuckDB inside this process. It reads only the lake, downloads nothing and writes no file."""
 
+import glob
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -42,7 +43,8 @@ class Engine:
         with self._lock:
             if self._database is None:
                 database = duckdb.connect(config=self._settings)
-                database.execute(f"SET allowed_directories = [{quoted(self._folder)}]")
+                spellings = map(quoted, (self._folder, glob.escape(str(self._folder))))
+                database.execute(f"SET allowed_directories = [{','.join(spellings)}]")
                 database.execute("SET enable_external_access = false")
                 self._database = database
             cursor = self._database.cursor()

@@ -142,6 +142,13 @@ class File(NamedTuple):
         """Its path below the lake's folder."""
         return f"{self.day}/{self.kind}-{self.id}.parquet"
 
+    def is_intact(self, folder: Path) -> bool:
+        """Returns whether it is in a lake's folder as it was written."""
+        try:
+            return hash_of(folder / self.name) == self.sha256
+        except FileNotFoundError:
+            return False
+
 
 class Manifest:
     """A connection to the manifest, for one thread at a time."""

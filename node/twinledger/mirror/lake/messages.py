@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.files import durable
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import IdentityName
 from twinledger.mirror.lake.manifest import Head
 from twinledger.mirror.lake.report import LakeReport
 
@@ -24,7 +25,7 @@ class Start(NamedTuple):
 
     database_url: str
     folder: Path
-    identity: str
+    identity: IdentityName
 
 
 class Call(NamedTuple):

@@ -3,6 +3,7 @@
 Each function returns a query in parentheses, which can stand wherever a table can.
 """
 
+import glob
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
@@ -40,7 +41,7 @@ def among(column: str, numbers: Sequence[int]) -> str:
 
 def scan(folder: Path, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
     """Returns the rows of some files that meet a condition."""
-    literal = "".join(f"[{each}]" if each in "*?[" else each for each in str(folder))
+    literal = glob.escape(str(folder))
     if paths := ",".join(quoted(f"{literal}/{each.name}") for each in files):
         return f"(FROM read_parquet([{paths}], hive_partitioning = false) WHERE {condition})"
     nothing = ", ".join(f'NULL::{type_} AS "{name}"' for name, type_ in COLUMNS[kind].items())

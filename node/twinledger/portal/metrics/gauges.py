@@ -15,6 +15,7 @@ from twinledger.mirror.following.progress import (
     Progress,
     TriggerReport,
 )
+from twinledger.mirror.lake.report import LakeReport
 
 
 class ProgressCollector(Collector):
@@ -35,6 +36,8 @@ class ProgressCollector(Collector):
         yield from growth_gauges("mirror", progress.growth or Growth())
         if progress.past is not None:
             yield from _of_past(progress.past)
+        if progress.lake is not None:
+            yield from _of_lake(progress.lake, progress.height or 0)
         if (report := self._triggers()) is not None:
             yield from _of_triggers(report)
         yield from _of_outputs(self._outputs())
@@ -62,6 +65,21 @@ def _of_past(report: PastReport) -> Iterator[Metric]:
     yield gauge("mirror_provable_from_height", "It can prove this height and all later.", first)
     yield gauge("mirror_replay_blocks_left", "Blocks that it has yet to replay.", left)
     yield gauge("mirror_replay_problem", "1 while its status names one.", report.has_failed)
+
+
+def _of_lake(report: LakeReport, height: int) -> Iterator[Metric]:
+    for suffix, text, value in (
+        ("lag_blocks", "Blocks whose segments it has yet to take.", max(height - report.height, 0)),
+        ("size_bytes", "The size of its files of private samples.", report.size_bytes),
+        ("waiting_segments", "Segments that it has yet to fetch.", report.waiting_segments),
+        ("missing_segments", "Segments that have not arrived whole.", report.missing_segments),
+        ("refused_segments", "Segments of which a part does not count.", report.refused_segments),
+        ("unsealed", "Past days with a segment that no seal covers.", report.unsealed_days),
+        ("disputed", "Days whose newest seal is disputed.", report.disputed_days),
+        ("series_to_erase", "Series that are hidden but still in files.", report.series_to_erase),
+        ("problem", "1 while its status names one.", report.problem is not None),
+    ):
+        yield gauge(f"mirror_lake_{suffix}", text, value)
 
 
 def _of_triggers(report: TriggerReport) -> Iterator[Metric]:

@@ -33,7 +33,7 @@ def is_discredited(seal: Seal, member: str) -> bool:
 
 def disputes(seal: Seal, member: str) -> bool:
     """Returns whether a member disputes a seal."""
-    return member in map(member_of, seal.disputed)
+    return any(member_of(each) == member for each in seal.disputed)
 
 
 def may_borrow(work: Work, at: DayId, seal: Seal) -> bool:

@@ -1,4 +1,4 @@
-"""Merges small files. A sample is rewritten once for each factor of eight by which its day grows."""
+"""Merges small files. A sample is rewritten each time its day has grown eightfold."""
 
 from collections import defaultdict
 from typing import Final

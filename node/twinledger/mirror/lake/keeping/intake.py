@@ -179,7 +179,7 @@ class Intake:
         missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
         file, fault = _open(entry, call)
         if version and not missing and file is not None:  # better than another member's seal
-            work.to_retake.add(at)
+            work.store.to_retake.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         omissions = [Omission.of_node(entry, fault, entry.root)]
         if file is not None:

@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.lake.keeping import compaction, erasing
 from twinledger.mirror.lake.keeping.intake import Intake
@@ -37,7 +37,7 @@ class Keeper:
         self,
         folder: Path,
         database: Database,
-        identity: str,
+        identity: IdentityName,
         caller: Caller,
         announce: Callable[[News], None],
         clock_us: Callable[[], int] = platform.now_us,
@@ -56,7 +56,7 @@ class Keeper:
     def _begin(self) -> None:
         """Forgets all that is not in the manifest."""
         work = self.work
-        work.collections, work.changed, work.to_retake, work.failures = {}, set(), set(), {}
+        work.collections, work.changed, work.store.to_retake, work.failures = {}, set(), set(), {}
         self._survey, self._intake, self._sealing = Survey(work), Intake(work), Sealing(work)
         self._due_us: dict[DayId, int] = {}
         self._changed_us: dict[DayId, int] = {}
@@ -70,7 +70,7 @@ class Keeper:
         """Does some work, and returns whether more may be ready at once."""
         work, is_busy = self.work, False
         try:
-            if self._is_astray or work.to_retake:
+            if self._is_astray or work.store.to_retake:
                 self._start_over()
             if not self._is_astray:
                 is_busy = self._do_urgent()
@@ -81,14 +81,14 @@ class Keeper:
         except ChainChanged:
             self._is_astray = is_busy = True
         self._tell()
-        return is_busy
+        return is_busy or (bool(work.store.to_retake) and work.may_try("take in again"))
 
     def _start_over(self) -> None:
         work = self.work
         if work.may_try("take in again"):
             with work.attempt("take in again"):
                 if not self._is_astray:
-                    erasing.retake(work, work.to_retake)
+                    erasing.retake(work, work.store.to_retake)
                 elif work.start(NodeCalls.is_caught_up).result():
                     erasing.follow_other_chain(work)
                     SealRequest().save(work.store.folder.parent)

@@ -50,7 +50,7 @@ class Sealing:
         if last:
             self._note(at, record, owner)
             self._borrow(at, record)
-            if at in work.to_retake:
+            if at in work.store.to_retake:
                 return True
             if self._first_waiting(at) > last.segments and work.may_try("check the seal of", at):
                 with work.attempt("check the seal of", at):
@@ -74,7 +74,7 @@ class Sealing:
             self._manifest.set_day(at, sealed=sealed, dispute=dispute)
         for each in record.seals:
             if each.number == row.source_seal and is_discredited(each, self._work.member):
-                self._work.to_retake.add(at)
+                self._work.store.to_retake.add(at)
 
     def _misses(self, at: DayId, segments: int) -> bool:
         return bool(
@@ -102,7 +102,7 @@ class Sealing:
                 return
             if may_borrow(work, at, seal):
                 if row.is_foreign:  # a day rests on one such seal, whose disputes are watched
-                    work.to_retake.add(at)
+                    work.store.to_retake.add(at)
                     return
                 borrow(work, at, seal)
                 self._borrowed[at] = seal.root

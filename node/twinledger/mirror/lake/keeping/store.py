@@ -4,6 +4,7 @@ No file is changed. One that the manifest no longer names is overwritten before 
 after a mere compaction, because its samples may be erased later.
 """
 
+import logging
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -31,12 +32,15 @@ _DELTAS: Final = ("slot", "time_us", "segment", "position", "height")
 _ZEROS: Final = bytes(1 << 20)
 _TEMPORARY: Final = "temporary"
 
+_logger = logging.getLogger(__name__)
+
 
 class Store:
     """The lake's one writer.
 
     Attributes:
         pinned: The runs that a long job is reading, which no compaction may replace.
+        to_retake: The days to drop, and to take in again.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -44,6 +48,7 @@ class Store:
         folder.mkdir(mode=0o700, exist_ok=True)
         self.folder, self.manifest = folder, Manifest(folder, writes=True)
         self.pinned: set[int] = set()
+        self.to_retake: set[DayId] = set()
         self._engine = Engine(folder, threads=1, megabytes=2_000)
         self._created: set[Path] = set()
         self._dropped: set[Path] = set()
@@ -127,13 +132,18 @@ class Store:
         for file in new:
             self.manifest.insert("files", file)
 
+    def require_intact(self, file: File) -> None:
+        """Raises DATABASE_DAMAGED for a file that has changed, and has its day taken again."""
+        if not file.is_intact(self.folder):
+            _logger.warning("%s is damaged, so its day is taken in again", file.name)
+            self.to_retake.add(file.at)
+            raise damaged(self.folder, f"{file.name} is not as it was written")
+
     def read(self, files: Iterable[File]) -> Iterator[pa.Table]:
         """Yields the rows of files in small tables. No damage passes into a new file or a seal."""
         for file in files:
-            path = self.folder / file.name
-            if not path.exists() or hash_of(path) != file.sha256:
-                raise damaged(self.folder, f"{file.name} is not as it was written")
-            with parquet.ParquetFile(path) as source:
+            self.require_intact(file)
+            with parquet.ParquetFile(self.folder / file.name) as source:
                 for group in range(source.num_row_groups):
                     rows = source.metadata.row_group(group).num_rows // _READS_OF_GROUP + 1
                     size = max(rows, _READ_ROWS_MIN)
@@ -162,7 +172,7 @@ class Store:
     def write_query(self, kind: Kind, at: DayId, query: str) -> list[File]:
         """Writes the rows of a DuckDB query as a run."""
         with self._engine.cursor() as cursor:
-            batches = cursor.execute(query).to_arrow_reader(GROUP_ROWS // _READS_OF_GROUP + 1)
+            batches = cursor.sql(query).to_arrow_reader(GROUP_ROWS // _READS_OF_GROUP + 1)
             return self.write(kind, at, (pa.Table.from_batches([each]) for each in batches))
 
     def sweep(self, *, is_idle: bool, wait_ms: int = 0) -> bool:

@@ -87,7 +87,7 @@ class Survey:
             return
         work.changed.add(at)
         if not row.digest:  # `mirror check --repair` has found damage
-            work.to_retake.add(at)
+            work.store.to_retake.add(at)
         elif row.segments < record.segments:
             below = self._manifest.head.height if row.segments else record.first_height - 1
             _, below = self._unlisted.get(at, (record, max(below, self.height)))

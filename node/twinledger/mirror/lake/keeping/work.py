@@ -12,7 +12,7 @@ from sqlalchemy import Connection, select
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.ledger.names import MemberName, member_of
+from twinledger.ledger.names import IdentityName, MemberName, member_of
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.state import SnapshotState
@@ -57,14 +57,13 @@ class Work:
         expiry_us: The time by which days expire.
         collections: Those that the member holds.
         changed: The days whose record or files have changed since the keeper looked.
-        to_retake: The days to drop, and to take in again.
         borrowed: The day that is being taken from its seal.
     """
 
     store: Store
     database: Database
     caller: Caller
-    identity: str
+    identity: IdentityName
     clock_us: Callable[[], int]
     pause: Callable[[], None]
     seen: Head
@@ -72,7 +71,6 @@ class Work:
     expiry_us: int = 0
     collections: dict[str, Collection] = field(default_factory=dict)
     changed: set[DayId] = field(default_factory=set)
-    to_retake: set[DayId] = field(default_factory=set)
     borrowed: DayId | None = None
     failures: dict[tuple[str, DayId | None], Failure] = field(default_factory=dict)
 

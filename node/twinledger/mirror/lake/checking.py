@@ -1,0 +1,45 @@
+"""Checks a lake's files against its manifest, and its entries against the state."""
+
+from contextlib import closing, suppress
+from pathlib import Path
+
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.findings import Finding
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
+from twinledger.twins.private.days import find_day
+
+
+def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> list[Finding]:
+    """Returns what is damaged. With `repairs`, the stopped mirror will take those days again.
+
+    It keeps no snapshot open for long, because that would hold up erasures.
+    """
+    with lake_errors(folder):
+        with closing(Manifest(folder)) as manifest:
+            files, days = manifest.files("true"), manifest.run("SELECT collection, day FROM days")
+        files = [each for each in files if not each.is_intact(folder)]
+        days = [at for at in map(DayId._make, days) if not _has_its_entries(database, folder, at)]
+        with closing(Manifest(folder)) as manifest:  # a compaction may have replaced one
+            files = [each for each in files if manifest.files("id = ?", each.id)]
+        if repairs and (files or days):
+            with closing(Manifest(folder, writes=True)) as manifest, manifest.transaction():
+                for each in files:
+                    manifest.run("DELETE FROM files WHERE run = ? AND last_day > day", each.run)
+                for at in [*days, *(each.at for each in files if each.day == each.last_day)]:
+                    manifest.set_day(at, digest=b"")
+    return [Finding(FOLDER_NAME, each.name, "is not as it was written") for each in files] + [
+        Finding(FOLDER_NAME, f"{at.collection} {at.day}", "has other segments than the ledger")
+        for at in days
+    ]
+
+
+def _has_its_entries(database: Database, folder: Path, at: DayId) -> bool:
+    with closing(Manifest(folder)) as manifest, database.reading(None) as connection:
+        row, record = manifest.day(at), find_day(StoredState(connection), *at)
+        is_current = record is not None and record.segments == row.segments
+        with suppress(LedgerError):
+            digest = manifest.digest(at, row.segments)
+            return digest == (record.digest if record and is_current else row.digest or digest)
+    return False
