@@ -84,6 +84,7 @@ from twinledger.client.records.rules import TriggeredRule as TriggeredRule
 from twinledger.client.records.rules import TwinRule as TwinRule
 from twinledger.client.records.simulations import Simulation as Simulation
 from twinledger.client.records.twins import ChangedProperty as ChangedProperty
+from twinledger.client.records.twins import LatestSample as LatestSample
 from twinledger.client.records.twins import Trace as Trace
 from twinledger.client.records.twins import TracedRelationship as TracedRelationship
 from twinledger.client.records.twins import TracedTwin as TracedTwin

@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from twinledger.client import access as access_module
     from twinledger.client import identities as identities_module
     from twinledger.client import models as models_module
-    from twinledger.client import operated_node
+    from twinledger.client import operated_node, series_reads
     from twinledger.client import predictions as predictions_module
     from twinledger.client import rules as rules_module
     from twinledger.client import twins as twins_module
@@ -82,6 +82,7 @@ else:
     imports_module = deferred("twinledger.client.importing.imports")
     operated_node = deferred("twinledger.client.operated_node")
     predictions_module = deferred("twinledger.client.predictions")
+    series_reads = deferred("twinledger.client.series_reads")
     rules_module = deferred("twinledger.client.rules")
     twins_module = deferred("twinledger.client.twins")
     calls = deferred("twinledger.client.typed.calls")
@@ -484,19 +485,27 @@ class Ledger:
         return height
 
     def watch(
-        self, *twin_ids: str, prefix: TwinPrefix = "", after: Cursor | None = None
+        self,
+        *twin_ids: str,
+        prefix: TwinPrefix = "",
+        after: Cursor | None = None,
+        private_series: bool = True,
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
         It starts after the cursor `after`, or else at its first `anext`. After a lost connection it
         resumes at the same position, so nothing is left out. Save `update.cursor` to resume in
-        another run.
+        another run. Readers also get the samples and corrections of `private_series`.
 
         Raises:
             LedgerError: BAD_TWIN_ID for an id or a prefix that no twin can have, such as `pump-*`.
         """
         watched = [watched_id(each) for each in twin_ids]
-        updates = self._reads.watch(watched, prefix, after)
+        if private_series:
+            query = self._session, self._reads, watched, prefix, after
+            updates = series_reads.watch_with_segments(*query)
+        else:
+            updates = self._reads.watch(watched, prefix, after)
         return self._opener.updates(updates, is_endless=True)
 
     async def export(

@@ -5,16 +5,20 @@ no other part.
 """
 
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass
+from contextlib import aclosing
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from twinledger.arguments.forms import Time
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.twins import Twin
+from twinledger.client.records.receipts import Cursor
+from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.samples import Samples
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.deferred import deferred
 from twinledger.twins.series.corrections import Correction
@@ -22,10 +26,14 @@ from twinledger.twins.series.range_totals import Totals
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.private_series.reading import answers
+    from twinledger.client.private_series.reading import answers, latest, watching
+    from twinledger.client.reading import streams
     from twinledger.client.reading.series import filled_hours, recorded_samples
 else:
     answers = deferred("twinledger.client.private_series.reading.answers")
+    latest = deferred("twinledger.client.private_series.reading.latest")
+    watching = deferred("twinledger.client.private_series.reading.watching")
+    streams = deferred("twinledger.client.reading.streams")
     filled_hours = deferred("twinledger.client.reading.series.filled_hours")
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
 
@@ -97,3 +105,46 @@ class SeriesReader:
         if warns:
             await warn_if_no_series(self.session, self.twin_id, self.series)
         return None
+
+
+async def with_private_latest(
+    session: Session, reads: Reads, twins: AsyncGenerator[Twin, None]
+) -> AsyncGenerator[Twin, None]:
+    """Yields the same twins with the latest samples of their private series."""
+    async with aclosing(twins):
+        async for twin in twins:
+            if twin.private_series:
+                yield await latest.with_latest(session, reads, twin, None, is_past=False)
+            else:
+                yield twin
+
+
+async def watch_with_segments(
+    session: Session, reads: Reads, twin_ids: Sequence[str], prefix: str, after: Cursor | None
+) -> AsyncGenerator[TwinUpdate, None]:
+    """Yields a watch's updates with those of segments.
+
+    Only a transaction's last update has the cursor after it. A segment may have none for this
+    watch, so each other update waits for the next.
+    """
+    segments, held = None, None
+    async with aclosing(reads.watch(twin_ids, prefix, after, segments=True)) as updates:
+        async for update in updates:
+            if update.twin_id:
+                if held:
+                    yield held
+                held = update
+            elif update.withheld:
+                text = f"A segment of block {update.origin.height} is not proven, and is left out."
+                warn([Finding("SERIES_HAS_GAPS", text)], may_raise=False)
+            else:
+                segments = segments or watching.SegmentWatch(session, reads, twin_ids, prefix)
+                own = replace(update, cursor=Cursor(update.origin.height, update.origin.index))
+                async for each in segments.updates(streams.before_its_transaction(own)):
+                    if held:
+                        yield held
+                    held = each
+            cursor, origin = update.cursor, update.origin
+            if held and (cursor.height, cursor.index) == (origin.height, origin.index):
+                yield held if held is update else replace(held, cursor=cursor)
+                held = None

@@ -44,12 +44,14 @@ if TYPE_CHECKING:
     from twinledger.client.correcting import corrector as corrector_module
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
+    from twinledger.client.private_series.reading import latest
     from twinledger.client.reading import streams, twin_rules
 else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
     corrector_module = deferred("twinledger.client.correcting.corrector")
     migrating = deferred("twinledger.client.migrating")
+    latest = deferred("twinledger.client.private_series.reading.latest")
     series_reads = deferred("twinledger.client.series_reads")
     streams = deferred("twinledger.client.reading.streams")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
@@ -321,12 +323,13 @@ class Twins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> "corrector_module.Corrected":
         """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        with consenting(allow_commands=allow_commands):
+        with consenting(public, allow_commands):
             return await corrector.run(
                 [corrector_module.Wanted.of(time, old, withdrawn=True)], dry_run=dry_run
             )
@@ -576,6 +579,7 @@ class Twins:
 
         Parts that this identity may not read today are omitted, and the twin is then `partial`.
         Private values are fetched from their holders; `Twin.opened` says why one is missing.
+        So are the latest samples of private series, into `Twin.private_latest`.
         A state that nodes no longer keep is rebuilt from the proven history, which takes as long
         as reading that does; `timeout_seconds` does not limit it.
 
@@ -596,6 +600,12 @@ class Twins:
             twin = await self._past.by_block_time(twin_id, at, timeout_seconds)
         else:
             twin = await self._reads.twin(twin_id, timeout_seconds)
+        if twin.private_series and device_time:
+            detail = "it has no latest value by the devices' time; read its samples instead"
+            twin = latest.without_latest(twin, LedgerError(Code.BAD_REQUEST, detail))
+        elif twin.private_series:
+            query = self._session, self._reads, twin, timeout_seconds
+            twin = await latest.with_latest(*query, is_past=at is not None)
         return await self._opener.twin(twin, timeout_seconds, is_past=device_time or at is not None)
 
     async def diff(
@@ -615,6 +625,9 @@ class Twins:
         async def state(at: Moment | None) -> Twin | None:
             if at is None and not device_time:  # a part that is left out would count as removed
                 twin = await self._reads.complete_twin(twin_id, timeout_seconds)
+                if twin.private_series:
+                    query = self._session, self._reads, twin, timeout_seconds
+                    twin = await latest.with_latest(*query, is_past=False)
                 return await self._opener.twin(twin, timeout_seconds, is_past=False)
             return await if_created(
                 self.get(twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds)
@@ -643,7 +656,8 @@ class Twins:
         """
         request = twin_requests.listing(prefix, owner, model, only_active, after)
         listing = Listing(self._session, self._reads, request, subtypes=subtypes)
-        return self._opener.twins(whole_twins(self._reads, listing))
+        twins = self._opener.twins(whole_twins(self._reads, listing))
+        return series_reads.with_private_latest(self._session, self._reads, twins)
 
     def summaries(
         self,

@@ -152,7 +152,8 @@ class Components:
         self.segments.upkeep.executed(execution)
         await self.submission.executed(execution)
         self.notifier.advance(height)
-        self.watchers.executed(height, [update.twin_id for update in execution.updates])
+        updated = [update.twin_id for update in execution.updates]
+        self.watchers.executed(height, updated, execution.receipts)
         self.heads.executed(execution)
         self.monitors.leader.executed(execution)
         self.replica.applied(Index(height))

@@ -276,7 +276,11 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
             chain, Updates(chain), components.notifier, components.watchers, components.readers
         ),
         ContentService(components.holdings, components.transfers),
-        SegmentService(components.holdings, components.segments),
+        SegmentService(
+            components.holdings,
+            components.segments,
+            SeriesReads(components.segments, components.readers),
+        ),
         ConsortiumService(chain, chain_id),
         MirrorService(
             member=resources.member,

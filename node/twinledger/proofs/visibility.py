@@ -159,7 +159,7 @@ class ProofVisibility:
             if not receipt.committed:
                 continue
             seen = list(self._sees_others(raw, receipt))
-            approved = [False]
+            approved = [any(it.kind is EventKind.SEGMENT_COMMITTED for it in receipt.events)]
             for update in by_index.get(index, ()):
                 if update.effect_id:
                     judged[update.effect_id] = self._sees(update)

@@ -1037,17 +1037,26 @@ class SeriesPage(google.protobuf.message.Message):
 
     FIRST_FILE_FIELD_NUMBER: builtins.int
     ONLY_NUMBER_FIELD_NUMBER: builtins.int
+    SEVERAL_FIELD_NUMBER: builtins.int
     first_file: builtins.int
     """The `next_file` of the previous piece. Ask with that piece's height and end."""
     only_number: builtins.bool
     """Prove only the twin's number, in a claim of kind state. The caller must read a part of the period."""
+    @property
+    def several(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Prove the samples of these series of the twin instead, at most 32, in one claim without public
+        totals. It has a leaf of the twin for each. In `withheld`, a binding's number has 256 times its
+        series' number added.
+        """
+
     def __init__(
         self,
         *,
         first_file: builtins.int = ...,
         only_number: builtins.bool = ...,
+        several: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["first_file", b"first_file", "only_number", b"only_number"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["first_file", b"first_file", "only_number", b"only_number", "several", b"several"]) -> None: ...
 
 global___SeriesPage = SeriesPage
 

@@ -27,7 +27,7 @@ from twinledger.v1 import private_series_pb2 as twinledger_dot_v1_dot_private__s
 from twinledger.v1 import write_terms_pb2 as twinledger_dot_v1_dot_write__terms__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\x1a\x1ftwinledger/v1/write_terms.proto\"\xaa\x01\n\rStagedSegment\x12/\n\x07segment\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.CommitSegmentH\x00\x12&\n\x04seal\x18\x02 \x01(\x0b\x32\x16.twinledger.v1.SealDayH\x00\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x15\n\rexpires_at_us\x18\x05 \x01(\x03\x42\x0b\n\toperation\"m\n\x13StageSegmentRequest\x12-\n\x05start\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.StagedSegmentH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x12\x0e\n\x06\x63opies\x18\x03 \x01(\rB\x06\n\x04part\"\'\n\x14StageSegmentResponse\x12\x0f\n\x07holders\x18\x01 \x03(\t\"Y\n\x13ListSegmentsRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x04\x12\x12\n\nmin_height\x18\x04 \x01(\x04\"5\n\x14ListSegmentsResponse\x12\x0f\n\x07\x65ntries\x18\x01 \x03(\x0c\x12\x0c\n\x04seal\x18\x02 \x01(\x04\"w\n\x12ReadSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04seal\x18\x04 \x01(\x08\x12\x12\n\nmin_height\x18\x05 \x01(\x04\x12\x0e\n\x06mirror\x18\x06 \x01(\t\"$\n\x13ReadSegmentResponse\x12\r\n\x05\x63hunk\x18\x01 \x01(\x0c\"Z\n\x16\x43onfirmErasuresRequest\x12\x0e\n\x06mirror\x18\x01 \x01(\t\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0f\n\x07time_us\x18\x03 \x01(\x03\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"*\n\x17\x43onfirmErasuresResponse\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\"U\n\x1aGetCollectionStatusRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0f\n\x07twin_id\x18\x02 \x01(\t\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"K\n\x1bGetCollectionStatusResponse\x12,\n\x07holders\x18\x01 \x03(\x0b\x32\x1b.twinledger.v1.HolderAnswer2\xa9\x05\n\x0eSegmentService\x12Z\n\rGetWriteTerms\x12#.twinledger.v1.GetWriteTermsRequest\x1a$.twinledger.v1.GetWriteTermsResponse\x12]\n\x0e\x46indBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12[\n\x0cStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x01\x30\x01\x12W\n\x0cListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n\x0bReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12`\n\x0f\x43onfirmErasures\x12%.twinledger.v1.ConfirmErasuresRequest\x1a&.twinledger.v1.ConfirmErasuresResponse\x12l\n\x13GetCollectionStatus\x12).twinledger.v1.GetCollectionStatusRequest\x1a*.twinledger.v1.GetCollectionStatusResponseBCB\x13SegmentServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\x1a\x1ftwinledger/v1/write_terms.proto\"\x98\x01\n\x12ReadExcerptRequest\x12-\n\x07segment\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.CommitSegment\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x10\n\x08twin_ids\x18\x04 \x03(\t\x12\x0e\n\x06prefix\x18\x05 \x01(\t\x12\x12\n\nfirst_twin\x18\x06 \x01(\x04\"C\n\x07Omitted\x12\x0e\n\x06\x61uthor\x18\x01 \x01(\t\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x03 \x01(\r\x12\r\n\x05hours\x18\x04 \x01(\r\"g\n\rWatchedSeries\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0e\n\x06series\x18\x02 \x01(\t\x12\x0c\n\x04slot\x18\x03 \x01(\x04\x12\'\n\x07omitted\x18\x04 \x03(\x0b\x32\x16.twinledger.v1.Omitted\"\x8f\x01\n\x13ReadExcerptResponse\x12,\n\x06series\x18\x01 \x03(\x0b\x32\x1c.twinledger.v1.WatchedSeries\x12\x0f\n\x07\x65xcerpt\x18\x02 \x03(\x0c\x12\x0f\n\x07\x63ounted\x18\x03 \x03(\x04\x12\x15\n\rsealed_number\x18\x04 \x01(\x04\x12\x11\n\tnext_twin\x18\x05 \x01(\x04\"8\n\x11\x46indLatestRequest\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x12\n\nmin_height\x18\x02 \x01(\x04\"n\n\x0eLatestOfSeries\x12\x0e\n\x06series\x18\x01 \x01(\t\x12\x10\n\x08\x62indings\x18\x02 \x03(\r\x12\x11\n\tbefore_us\x18\x03 \x01(\x03\x12\'\n\x07omitted\x18\x04 \x03(\x0b\x32\x16.twinledger.v1.Omitted\"Q\n\x0eSegmentExcerpt\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\r\n\x05\x65ntry\x18\x03 \x01(\x0c\x12\x0f\n\x07\x65xcerpt\x18\x04 \x03(\x0c\"t\n\x12\x46indLatestResponse\x12-\n\x06series\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.LatestOfSeries\x12/\n\x08segments\x18\x02 \x03(\x0b\x32\x1d.twinledger.v1.SegmentExcerpt\"\xaa\x01\n\rStagedSegment\x12/\n\x07segment\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.CommitSegmentH\x00\x12&\n\x04seal\x18\x02 \x01(\x0b\x32\x16.twinledger.v1.SealDayH\x00\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x15\n\rexpires_at_us\x18\x05 \x01(\x03\x42\x0b\n\toperation\"m\n\x13StageSegmentRequest\x12-\n\x05start\x18\x01 \x01(\x0b\x32\x1c.twinledger.v1.StagedSegmentH\x00\x12\x0f\n\x05\x63hunk\x18\x02 \x01(\x0cH\x00\x12\x0e\n\x06\x63opies\x18\x03 \x01(\rB\x06\n\x04part\"\'\n\x14StageSegmentResponse\x12\x0f\n\x07holders\x18\x01 \x03(\t\"Y\n\x13ListSegmentsRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x04\x12\x12\n\nmin_height\x18\x04 \x01(\x04\"5\n\x14ListSegmentsResponse\x12\x0f\n\x07\x65ntries\x18\x01 \x03(\x0c\x12\x0c\n\x04seal\x18\x02 \x01(\x04\"w\n\x12ReadSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04seal\x18\x04 \x01(\x08\x12\x12\n\nmin_height\x18\x05 \x01(\x04\x12\x0e\n\x06mirror\x18\x06 \x01(\t\"$\n\x13ReadSegmentResponse\x12\r\n\x05\x63hunk\x18\x01 \x01(\x0c\"Z\n\x16\x43onfirmErasuresRequest\x12\x0e\n\x06mirror\x18\x01 \x01(\t\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x0f\n\x07time_us\x18\x03 \x01(\x03\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"*\n\x17\x43onfirmErasuresResponse\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\"U\n\x1aGetCollectionStatusRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0f\n\x07twin_id\x18\x02 \x01(\t\x12\x12\n\nmin_height\x18\x03 \x01(\x04\"K\n\x1bGetCollectionStatusResponse\x12,\n\x07holders\x18\x01 \x03(\x0b\x32\x1b.twinledger.v1.HolderAnswer2\xd2\x06\n\x0eSegmentService\x12Z\n\rGetWriteTerms\x12#.twinledger.v1.GetWriteTermsRequest\x1a$.twinledger.v1.GetWriteTermsResponse\x12]\n\x0e\x46indBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12[\n\x0cStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x01\x30\x01\x12W\n\x0cListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n\x0bReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12T\n\x0bReadExcerpt\x12!.twinledger.v1.ReadExcerptRequest\x1a\".twinledger.v1.ReadExcerptResponse\x12Q\n\nFindLatest\x12 .twinledger.v1.FindLatestRequest\x1a!.twinledger.v1.FindLatestResponse\x12`\n\x0f\x43onfirmErasures\x12%.twinledger.v1.ConfirmErasuresRequest\x1a&.twinledger.v1.ConfirmErasuresResponse\x12l\n\x13GetCollectionStatus\x12).twinledger.v1.GetCollectionStatusRequest\x1a*.twinledger.v1.GetCollectionStatusResponseBCB\x13SegmentServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,28 +35,44 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.segment_servi
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\023SegmentServiceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_STAGEDSEGMENT']._serialized_start=161
-  _globals['_STAGEDSEGMENT']._serialized_end=331
-  _globals['_STAGESEGMENTREQUEST']._serialized_start=333
-  _globals['_STAGESEGMENTREQUEST']._serialized_end=442
-  _globals['_STAGESEGMENTRESPONSE']._serialized_start=444
-  _globals['_STAGESEGMENTRESPONSE']._serialized_end=483
-  _globals['_LISTSEGMENTSREQUEST']._serialized_start=485
-  _globals['_LISTSEGMENTSREQUEST']._serialized_end=574
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=576
-  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=629
-  _globals['_READSEGMENTREQUEST']._serialized_start=631
-  _globals['_READSEGMENTREQUEST']._serialized_end=750
-  _globals['_READSEGMENTRESPONSE']._serialized_start=752
-  _globals['_READSEGMENTRESPONSE']._serialized_end=788
-  _globals['_CONFIRMERASURESREQUEST']._serialized_start=790
-  _globals['_CONFIRMERASURESREQUEST']._serialized_end=880
-  _globals['_CONFIRMERASURESRESPONSE']._serialized_start=882
-  _globals['_CONFIRMERASURESRESPONSE']._serialized_end=924
-  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_start=926
-  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_end=1011
-  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_start=1013
-  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_end=1088
-  _globals['_SEGMENTSERVICE']._serialized_start=1091
-  _globals['_SEGMENTSERVICE']._serialized_end=1772
+  _globals['_READEXCERPTREQUEST']._serialized_start=161
+  _globals['_READEXCERPTREQUEST']._serialized_end=313
+  _globals['_OMITTED']._serialized_start=315
+  _globals['_OMITTED']._serialized_end=382
+  _globals['_WATCHEDSERIES']._serialized_start=384
+  _globals['_WATCHEDSERIES']._serialized_end=487
+  _globals['_READEXCERPTRESPONSE']._serialized_start=490
+  _globals['_READEXCERPTRESPONSE']._serialized_end=633
+  _globals['_FINDLATESTREQUEST']._serialized_start=635
+  _globals['_FINDLATESTREQUEST']._serialized_end=691
+  _globals['_LATESTOFSERIES']._serialized_start=693
+  _globals['_LATESTOFSERIES']._serialized_end=803
+  _globals['_SEGMENTEXCERPT']._serialized_start=805
+  _globals['_SEGMENTEXCERPT']._serialized_end=886
+  _globals['_FINDLATESTRESPONSE']._serialized_start=888
+  _globals['_FINDLATESTRESPONSE']._serialized_end=1004
+  _globals['_STAGEDSEGMENT']._serialized_start=1007
+  _globals['_STAGEDSEGMENT']._serialized_end=1177
+  _globals['_STAGESEGMENTREQUEST']._serialized_start=1179
+  _globals['_STAGESEGMENTREQUEST']._serialized_end=1288
+  _globals['_STAGESEGMENTRESPONSE']._serialized_start=1290
+  _globals['_STAGESEGMENTRESPONSE']._serialized_end=1329
+  _globals['_LISTSEGMENTSREQUEST']._serialized_start=1331
+  _globals['_LISTSEGMENTSREQUEST']._serialized_end=1420
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_start=1422
+  _globals['_LISTSEGMENTSRESPONSE']._serialized_end=1475
+  _globals['_READSEGMENTREQUEST']._serialized_start=1477
+  _globals['_READSEGMENTREQUEST']._serialized_end=1596
+  _globals['_READSEGMENTRESPONSE']._serialized_start=1598
+  _globals['_READSEGMENTRESPONSE']._serialized_end=1634
+  _globals['_CONFIRMERASURESREQUEST']._serialized_start=1636
+  _globals['_CONFIRMERASURESREQUEST']._serialized_end=1726
+  _globals['_CONFIRMERASURESRESPONSE']._serialized_start=1728
+  _globals['_CONFIRMERASURESRESPONSE']._serialized_end=1770
+  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_start=1772
+  _globals['_GETCOLLECTIONSTATUSREQUEST']._serialized_end=1857
+  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_start=1859
+  _globals['_GETCOLLECTIONSTATUSRESPONSE']._serialized_end=1934
+  _globals['_SEGMENTSERVICE']._serialized_start=1937
+  _globals['_SEGMENTSERVICE']._serialized_end=2787
 # @@protoc_insertion_point(module_scope)

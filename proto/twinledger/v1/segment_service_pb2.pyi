@@ -15,6 +15,265 @@ import typing
 DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
 
 @typing.final
+class ReadExcerptRequest(google.protobuf.message.Message):
+    """Asks for the part of a segment that a watch is for."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SEGMENT_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    INDEX_FIELD_NUMBER: builtins.int
+    TWIN_IDS_FIELD_NUMBER: builtins.int
+    PREFIX_FIELD_NUMBER: builtins.int
+    FIRST_TWIN_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """Its block."""
+    index: builtins.int
+    """The position of its transaction in that block."""
+    prefix: builtins.str
+    """As in WatchRequest."""
+    first_twin: builtins.int
+    """The `next_twin` of the previous answer."""
+    @property
+    def segment(self) -> twinledger.v1.private_series_pb2.CommitSegment:
+        """The operation in the watch's notice."""
+
+    @property
+    def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """As in WatchRequest."""
+
+    def __init__(
+        self,
+        *,
+        segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
+        height: builtins.int = ...,
+        index: builtins.int = ...,
+        twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
+        prefix: builtins.str = ...,
+        first_twin: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["segment", b"segment"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["first_twin", b"first_twin", "height", b"height", "index", b"index", "prefix", b"prefix", "segment", b"segment", "twin_ids", b"twin_ids"]) -> None: ...
+
+global___ReadExcerptRequest = ReadExcerptRequest
+
+@typing.final
+class Omitted(google.protobuf.message.Message):
+    """A segment, or a part of one, that could hold samples of a series and does not count."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    AUTHOR_FIELD_NUMBER: builtins.int
+    CODE_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    HOURS_FIELD_NUMBER: builtins.int
+    author: builtins.str
+    """Its first author, if this node knows it."""
+    code: builtins.str
+    """The error code. CONTENT_UNAVAILABLE: it is missing. SERIES_ERASED: it has expired."""
+    day: builtins.int
+    """Its day, counted from 1970."""
+    hours: builtins.int
+    """Bit h is set if it could hold the hour h."""
+    def __init__(
+        self,
+        *,
+        author: builtins.str = ...,
+        code: builtins.str = ...,
+        day: builtins.int = ...,
+        hours: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["author", b"author", "code", b"code", "day", b"day", "hours", b"hours"]) -> None: ...
+
+global___Omitted = Omitted
+
+@typing.final
+class WatchedSeries(google.protobuf.message.Message):
+    """A binding for which a segment has something, or may have."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    SLOT_FIELD_NUMBER: builtins.int
+    OMITTED_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    series: builtins.str
+    """The series."""
+    slot: builtins.int
+    """The binding's key, with the part 0."""
+    @property
+    def omitted(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Omitted]:
+        """What does not count."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        slot: builtins.int = ...,
+        omitted: collections.abc.Iterable[global___Omitted] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["omitted", b"omitted", "series", b"series", "slot", b"slot", "twin_id", b"twin_id"]) -> None: ...
+
+global___WatchedSeries = WatchedSeries
+
+@typing.final
+class ReadExcerptResponse(google.protobuf.message.Message):
+    """The part of a segment for some twins."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SERIES_FIELD_NUMBER: builtins.int
+    EXCERPT_FIELD_NUMBER: builtins.int
+    COUNTED_FIELD_NUMBER: builtins.int
+    SEALED_NUMBER_FIELD_NUMBER: builtins.int
+    NEXT_TWIN_FIELD_NUMBER: builtins.int
+    sealed_number: builtins.int
+    """The segment's number, if a seal has replaced it. A series' claim has its samples then."""
+    next_twin: builtins.int
+    """The number of the twin with which the next answer begins; 0 at the end."""
+    @property
+    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___WatchedSeries]:
+        """The bindings that the caller may read, ascending."""
+
+    @property
+    def excerpt(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """An excerpt with their leaves; empty if none counts."""
+
+    @property
+    def counted(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+        """The keys of the leaves that count."""
+
+    def __init__(
+        self,
+        *,
+        series: collections.abc.Iterable[global___WatchedSeries] | None = ...,
+        excerpt: collections.abc.Iterable[builtins.bytes] | None = ...,
+        counted: collections.abc.Iterable[builtins.int] | None = ...,
+        sealed_number: builtins.int = ...,
+        next_twin: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["counted", b"counted", "excerpt", b"excerpt", "next_twin", b"next_twin", "sealed_number", b"sealed_number", "series", b"series"]) -> None: ...
+
+global___ReadExcerptResponse = ReadExcerptResponse
+
+@typing.final
+class FindLatestRequest(google.protobuf.message.Message):
+    """Asks for a twin's latest private samples."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    min_height: builtins.int
+    """Wait until this node has executed this height."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        min_height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
+
+global___FindLatestRequest = FindLatestRequest
+
+@typing.final
+class LatestOfSeries(google.protobuf.message.Message):
+    """Where the latest sample of a series is."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SERIES_FIELD_NUMBER: builtins.int
+    BINDINGS_FIELD_NUMBER: builtins.int
+    BEFORE_US_FIELD_NUMBER: builtins.int
+    OMITTED_FIELD_NUMBER: builtins.int
+    series: builtins.str
+    """The series."""
+    before_us: builtins.int
+    """A full hour from which on they have no sample; microseconds since 1970."""
+    @property
+    def bindings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+        """The numbers of the bindings that this node may give to the caller."""
+
+    @property
+    def omitted(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Omitted]:
+        """What does not count, and could be later than the latest."""
+
+    def __init__(
+        self,
+        *,
+        series: builtins.str = ...,
+        bindings: collections.abc.Iterable[builtins.int] | None = ...,
+        before_us: builtins.int = ...,
+        omitted: collections.abc.Iterable[global___Omitted] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["before_us", b"before_us", "bindings", b"bindings", "omitted", b"omitted", "series", b"series"]) -> None: ...
+
+global___LatestOfSeries = LatestOfSeries
+
+@typing.final
+class SegmentExcerpt(google.protobuf.message.Message):
+    """A segment with some of its leaves."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    COLLECTION_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    ENTRY_FIELD_NUMBER: builtins.int
+    EXCERPT_FIELD_NUMBER: builtins.int
+    collection: builtins.str
+    """Its collection."""
+    day: builtins.int
+    """Its day, counted from 1970."""
+    entry: builtins.bytes
+    """Its root, hours and details."""
+    @property
+    def excerpt(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """The excerpt."""
+
+    def __init__(
+        self,
+        *,
+        collection: builtins.str = ...,
+        day: builtins.int = ...,
+        entry: builtins.bytes = ...,
+        excerpt: collections.abc.Iterable[builtins.bytes] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["collection", b"collection", "day", b"day", "entry", b"entry", "excerpt", b"excerpt"]) -> None: ...
+
+global___SegmentExcerpt = SegmentExcerpt
+
+@typing.final
+class FindLatestResponse(google.protobuf.message.Message):
+    """A twin's latest private samples."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SERIES_FIELD_NUMBER: builtins.int
+    SEGMENTS_FIELD_NUMBER: builtins.int
+    @property
+    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___LatestOfSeries]:
+        """The private series that the twin's access rules show to the caller."""
+
+    @property
+    def segments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SegmentExcerpt]:
+        """The leaves with their latest samples. A series without one here needs its claim."""
+
+    def __init__(
+        self,
+        *,
+        series: collections.abc.Iterable[global___LatestOfSeries] | None = ...,
+        segments: collections.abc.Iterable[global___SegmentExcerpt] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["segments", b"segments", "series", b"series"]) -> None: ...
+
+global___FindLatestResponse = FindLatestResponse
+
+@typing.final
 class StagedSegment(google.protobuf.message.Message):
     """A file that no transaction has committed to yet."""
 

@@ -62,6 +62,16 @@ class SegmentServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentResponse.FromString,
                 _registered_method=True)
+        self.ReadExcerpt = channel.unary_unary(
+                '/twinledger.v1.SegmentService/ReadExcerpt',
+                request_serializer=twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptResponse.FromString,
+                _registered_method=True)
+        self.FindLatest = channel.unary_unary(
+                '/twinledger.v1.SegmentService/FindLatest',
+                request_serializer=twinledger_dot_v1_dot_segment__service__pb2.FindLatestRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_segment__service__pb2.FindLatestResponse.FromString,
+                _registered_method=True)
         self.ConfirmErasures = channel.unary_unary(
                 '/twinledger.v1.SegmentService/ConfirmErasures',
                 request_serializer=twinledger_dot_v1_dot_segment__service__pb2.ConfirmErasuresRequest.SerializeToString,
@@ -115,6 +125,21 @@ class SegmentServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadExcerpt(self, request, context):
+        """Reads what a segment has for a watch. For readers, at a holder's node.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindLatest(self, request, context):
+        """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+        OVERLOADED, the next call goes on with the search.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ConfirmErasures(self, request, context):
         """Tells the own member's node how far a mirror has destroyed what was erased or has expired.
         """
@@ -156,6 +181,16 @@ def add_SegmentServiceServicer_to_server(servicer, server):
                     servicer.ReadSegment,
                     request_deserializer=twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentResponse.SerializeToString,
+            ),
+            'ReadExcerpt': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadExcerpt,
+                    request_deserializer=twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptResponse.SerializeToString,
+            ),
+            'FindLatest': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindLatest,
+                    request_deserializer=twinledger_dot_v1_dot_segment__service__pb2.FindLatestRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_segment__service__pb2.FindLatestResponse.SerializeToString,
             ),
             'ConfirmErasures': grpc.unary_unary_rpc_method_handler(
                     servicer.ConfirmErasures,
@@ -305,6 +340,60 @@ class SegmentService(object):
             '/twinledger.v1.SegmentService/ReadSegment',
             twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentRequest.SerializeToString,
             twinledger_dot_v1_dot_segment__service__pb2.ReadSegmentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadExcerpt(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/ReadExcerpt',
+            twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptRequest.SerializeToString,
+            twinledger_dot_v1_dot_segment__service__pb2.ReadExcerptResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindLatest(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/FindLatest',
+            twinledger_dot_v1_dot_segment__service__pb2.FindLatestRequest.SerializeToString,
+            twinledger_dot_v1_dot_segment__service__pb2.FindLatestResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -56,6 +56,20 @@ class SegmentServiceStub:
     ]
     """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
 
+    ReadExcerpt: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.segment_service_pb2.ReadExcerptRequest,
+        twinledger.v1.segment_service_pb2.ReadExcerptResponse,
+    ]
+    """Reads what a segment has for a watch. For readers, at a holder's node."""
+
+    FindLatest: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.segment_service_pb2.FindLatestRequest,
+        twinledger.v1.segment_service_pb2.FindLatestResponse,
+    ]
+    """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+    OVERLOADED, the next call goes on with the search.
+    """
+
     ConfirmErasures: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.segment_service_pb2.ConfirmErasuresRequest,
         twinledger.v1.segment_service_pb2.ConfirmErasuresResponse,
@@ -104,6 +118,20 @@ class SegmentServiceAsyncStub:
         twinledger.v1.segment_service_pb2.ReadSegmentResponse,
     ]
     """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
+
+    ReadExcerpt: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.segment_service_pb2.ReadExcerptRequest,
+        twinledger.v1.segment_service_pb2.ReadExcerptResponse,
+    ]
+    """Reads what a segment has for a watch. For readers, at a holder's node."""
+
+    FindLatest: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.segment_service_pb2.FindLatestRequest,
+        twinledger.v1.segment_service_pb2.FindLatestResponse,
+    ]
+    """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+    OVERLOADED, the next call goes on with the search.
+    """
 
     ConfirmErasures: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.segment_service_pb2.ConfirmErasuresRequest,
@@ -163,6 +191,24 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[collections.abc.Iterator[twinledger.v1.segment_service_pb2.ReadSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.segment_service_pb2.ReadSegmentResponse]]:
         """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
+
+    @abc.abstractmethod
+    def ReadExcerpt(
+        self,
+        request: twinledger.v1.segment_service_pb2.ReadExcerptRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.segment_service_pb2.ReadExcerptResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.ReadExcerptResponse]]:
+        """Reads what a segment has for a watch. For readers, at a holder's node."""
+
+    @abc.abstractmethod
+    def FindLatest(
+        self,
+        request: twinledger.v1.segment_service_pb2.FindLatestRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.segment_service_pb2.FindLatestResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.FindLatestResponse]]:
+        """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+        OVERLOADED, the next call goes on with the search.
+        """
 
     @abc.abstractmethod
     def ConfirmErasures(

@@ -1199,8 +1199,13 @@ class WatchRequest(google.protobuf.message.Message):
     TWIN_IDS_FIELD_NUMBER: builtins.int
     PREFIX_FIELD_NUMBER: builtins.int
     AFTER_FIELD_NUMBER: builtins.int
+    SEGMENTS_FIELD_NUMBER: builtins.int
     prefix: builtins.str
     """Only ids with this prefix."""
+    segments: builtins.bool
+    """Also send a notice of each segment that could hold private samples for this watch: an update
+    without a twin, whose operation is commit_segment. SegmentService.ReadExcerpt has the samples.
+    """
     @property
     def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Only these twins, at most 100. Empty, with an empty prefix: all."""
@@ -1215,9 +1220,10 @@ class WatchRequest(google.protobuf.message.Message):
         twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
         prefix: builtins.str = ...,
         after: global___Cursor | None = ...,
+        segments: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["after", b"after"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["after", b"after", "prefix", b"prefix", "twin_ids", b"twin_ids"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after", b"after", "prefix", b"prefix", "segments", b"segments", "twin_ids", b"twin_ids"]) -> None: ...
 
 global___WatchRequest = WatchRequest
 

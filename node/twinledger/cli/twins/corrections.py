@@ -151,7 +151,7 @@ def print_corrected(subject: str, result: Corrected) -> None:
         for firing in possible_notices(result.simulation.receipt):
             print_sentence(f"The rule {firing.rule} would raise an alarm after failing.")
     else:
-        click.echo("Its hour takes several transactions, so rules were not tried.")
+        click.echo("Its hour takes several transactions or is private, so rules were not tried.")
     click.echo("Nothing was changed. This is one node's unproven answer.")
 
 

@@ -25,6 +25,7 @@ _KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
 async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     """Returns a space and the unit for each property and series that has one, by path."""
     paths = [*(each.path for each in twin.properties), *(each.name for each in twin.series)]
+    paths += [each.name for each in twin.private_series]
     paths += [each.path.partition("/")[2] for each in twin.opened]
     paths += [f"{each.name}/{key}" for each in twin.relationships for key in each.properties]
     if not paths or not (model := await planner_of(ledger).models.get(twin.model)):

@@ -38,6 +38,7 @@ from twinledger.client import (
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import name_entry, path_name
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.untrusted import printable
@@ -185,11 +186,32 @@ def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool
                 for each in twin.series
             ],
         )
+    if twin.private_series:
+        _print_private_series(twin, units, full)
     if twin.commands:
         devices.print_requests(twin, full)
     if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
         click.echo(f"\nIt has {plural(count, 'file')}: {next_command(Step.LIST_FILES)}")
     print_warnings(problem_warnings(twin.opened))
+
+
+def _print_private_series(twin: Twin, units: Mapping[str, str], full: bool) -> None:
+    marks = {Code.SERIES_IS_PRIVATE: "(private)", Code.SERIES_ERASED: "(erased)"}
+    rows = []
+    for record, it in zip(twin.private_series, twin.private_latest, strict=True):
+        text = value_text(it.value, full=full) + units.get(it.name, "")
+        if it.time_us is None:
+            text = marks.get(it.error.code, "(unknown)") if it.error else "(no sample)"
+        text += " (with gaps)" if it.gaps else ""
+        readers, days = ", ".join(record.latest.present_readers), record.latest.keep_days
+        kept = plural(days, "day") if days else None
+        rows.append((it.name, time_text(it.time_us), text, readers or None, kept))
+    click.echo()
+    print_table(("SERIES", "LATEST", "LATEST VALUE", "PRIVATE FOR", "KEPT"), rows)
+    errors = {
+        it.error.summary for it in twin.private_latest if it.error and it.error.code not in marks
+    }
+    print_warnings([f"A latest value is unknown. {each}" for each in sorted(errors)])
 
 
 def _print_relationships(
@@ -430,4 +452,7 @@ def _print_update(update: TwinUpdate, full: bool) -> None:
     authors = _authors(update)
     summary = _summary(update, full)
     name = printable(update.twin_name)
-    click.echo(f"{update.cursor}  {name}  v{update.version}  {authors}  {summary}")
+    version = "private" if update.is_private else f"v{update.version}"
+    if kinds := sorted({gap.kind for each in update.gaps.values() for gap in each}):
+        summary += printable(f" ({' and '.join(kinds)}: {', '.join(map(path_name, update.gaps))})")
+    click.echo(f"{update.cursor}  {name}  {version}  {authors}  {summary}")

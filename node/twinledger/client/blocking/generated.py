@@ -400,6 +400,7 @@ class SyncTwins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
@@ -417,6 +418,7 @@ class SyncTwins:
                 samples=samples,
                 authors=authors,
                 dry_run=dry_run,
+                public=public,
                 allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             )
@@ -1600,6 +1602,7 @@ class SyncPredictions:
         inputs: Iterable[PredictionInput],
         assumptions: str = "",
         tolerance_seconds: FiniteSeconds = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Records the values that a twin's series is expected to have.
@@ -1616,6 +1619,7 @@ class SyncPredictions:
                 inputs=inputs,
                 assumptions=assumptions,
                 tolerance_seconds=tolerance_seconds,
+                public=public,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -1633,6 +1637,7 @@ class SyncPredictions:
         events: PathName,
         horizon_seconds: FiniteSeconds,
         assumptions: str = "",
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Records how unusual a series' samples were; the arguments are those of `forecast`.
@@ -1651,6 +1656,7 @@ class SyncPredictions:
                 events=events,
                 horizon_seconds=horizon_seconds,
                 assumptions=assumptions,
+                public=public,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -2514,13 +2520,19 @@ class SyncLedger:
         return self._thread.run(self._async.catch_up())
 
     def watch(
-        self, *twin_ids: str, prefix: TwinPrefix = "", after: Cursor | None = None
+        self,
+        *twin_ids: str,
+        prefix: TwinPrefix = "",
+        after: Cursor | None = None,
+        private_series: bool = True,
     ) -> Iterator[TwinUpdate]:
         """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
         See `Ledger.watch`.
         """
-        return self._thread.iterate(self._async.watch(*twin_ids, prefix=prefix, after=after))
+        return self._thread.iterate(
+            self._async.watch(*twin_ids, prefix=prefix, after=after, private_series=private_series)
+        )
 
     def export(
         self,

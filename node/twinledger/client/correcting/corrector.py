@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from twinledger.arguments.forms import Time
 from twinledger.client import operations
@@ -23,21 +23,30 @@ from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, sample_of
 from twinledger.client.sending.asking import current_adapter, not_approvable
-from twinledger.client.sending.consent import consenting
+from twinledger.client.sending.consent import consenting, current_consent
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding, findings
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.receipt import Firing
 from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.proofs.wording.phrases import value as value_phrase
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.totals import hour_text, sample_bytes
+
+if TYPE_CHECKING:
+    from twinledger.client.correcting import private_hours
+    from twinledger.client.private_series import corrections as private_corrections
+else:
+    private_hours = deferred("twinledger.client.correcting.private_hours")
+    private_corrections = deferred("twinledger.client.private_series.corrections")
 
 _NAMED_MAX: Final = 4
 _RULES_UNKNOWN: Final = (
@@ -56,6 +65,7 @@ class Corrected:
             nodes still have those blocks. Their work stays. It is not proven.
         simulation: In a dry run, what the first correction would do; None if its hour needs
             several transactions, so that only the rights and the new values could be checked.
+            Likewise for private samples.
     """
 
     changes: tuple[SampleChange, ...]
@@ -109,7 +119,12 @@ class SeriesCorrector:
         """
         if (ask := current_adapter()) and not dry_run:
             await ask(self.writer, await self.for_approval(wanted), self.authors)
-        result, recountings, warnings = await self._checked(wanted, dry_run=dry_run and not refuses)
+        twin, record, typed = await self._begin(wanted)
+        if record and (private := await self._run_private(twin, record, typed, dry_run=dry_run)):
+            return private
+        result, recountings, warnings = await self._checked(
+            twin, typed, dry_run=dry_run and not refuses
+        )
         if recountings and dry_run:
             result = replace(result, simulation=await self._simulate(recountings[0]))
         elif recountings:
@@ -120,7 +135,10 @@ class SeriesCorrector:
 
     async def for_approval(self, wanted: Iterable[Wanted]) -> list[Operation]:
         """Checks the changes, and returns their one correction after all its recounts."""
-        _, recountings, warnings = await self._checked(wanted, dry_run=False)
+        twin, record, typed = await self._begin(wanted)
+        if record:
+            raise not_approvable("it would hold samples of a private series")
+        _, recountings, warnings = await self._checked(twin, typed, dry_run=False)
         warn(warnings)
         if (count := len(recountings)) > 1:
             raise not_approvable(f"the changes need {count:,} corrections, of one hour each")
@@ -130,15 +148,57 @@ class SeriesCorrector:
             for it in (*await each.operations(), self._correction(each.changes))
         ]
 
-    async def _checked(
-        self, wanted: Iterable[Wanted], *, dry_run: bool
-    ) -> tuple[Corrected, list[Recounting], list[Finding]]:
-        """Also returns the corrections, and the warnings about what rules have done already."""
+    async def _begin(
+        self, wanted: Iterable[Wanted]
+    ) -> tuple[Twin, PrivateSeries | None, list[Wanted]]:
+        """Returns the twin, the series' record if it is private, and the typed changes."""
         if self.reason.isspace():
             raise LedgerError(Code.BAD_REQUEST, "a correction needs a reason that is not blank")
-        twin = await self.reads.twin(self.twin_id, self.timeout_seconds)
+        twin = await self.reads.complete_twin(self.twin_id, self.timeout_seconds)
+        record = next((it for it in twin.private_series if it.name == self.series), None)
+        return twin, record, await self._typed(twin, wanted)
+
+    async def _run_private(
+        self, twin: Twin, record: PrivateSeries, wanted: list[Wanted], *, dry_run: bool
+    ) -> Corrected | None:
+        """Corrects private samples. Returns None if all are from when the series was public."""
+        times_us, seconds = {each.change.time_us for each in wanted}, self.timeout_seconds
+        hours = private_hours.PrivateHours(self.session, self.reads, twin.id, record, seconds)
+        await hours.read(times_us)
+        spans = [
+            range(it.earliest_us, it.latest_us + 1) for it in twin.series if it.name == self.series
+        ]
+        if public_us := {each for each in hours.absent_us for span in spans if each in span}:
+            if public_us == times_us and current_consent().public:
+                return None
+            detail = (
+                f"{self._subject(min(public_us))} can only be a public sample, whose correction"
+                " every member would see; correct such samples by themselves, with --public"
+            )
+            raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
+        by_hour, changes, doubts = defaultdict[int, list[Wanted]](list), [], list[str]()
+        for each in wanted:
+            by_hour[hour_of(each.change.time_us)].append(each)
+        for hour_us, own in sorted(by_hour.items()):
+            resolved = await self._resolved(replace(twin, series=()), hours.hour(hour_us), own)
+            doubts += self._doubts(twin, hours.hour(hour_us), resolved)
+            changes += resolved
+        about = {"twin": twin.id, "path": f"telemetry/{self.series}"}
+        warn(findings("CORRECTION_DOUBTFUL", doubts[:_NAMED_MAX], **about))
+        located = [(hours.take_slot(each), each) for each in changes]
+        query = self.writer, twin.id, self.series, located, self.reason, self.authors, seconds
+        if receipts := await private_corrections.send_corrections(*query, dry_run=dry_run):
+            await hours.check(changes, receipts)
+            if self.on_corrected is not None:
+                self.on_corrected(len(changes), receipts)
+        return Corrected(tuple(changes), tuple(receipts))
+
+    async def _checked(
+        self, twin: Twin, wanted: Iterable[Wanted], *, dry_run: bool
+    ) -> tuple[Corrected, list[Recounting], list[Finding]]:
+        """Also returns the corrections, and the warnings about what rules have done already."""
         by_hour = defaultdict[int, list[Wanted]](list)
-        for each in await self._typed(twin, wanted):
+        for each in wanted:
             by_hour[hour_of(each.change.time_us)].append(each)
         times_us = frozenset(it.change.time_us for each in by_hour.values() for it in each)
         query = self.session, self.reads, self.twin_id, self.series

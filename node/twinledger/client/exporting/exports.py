@@ -11,10 +11,12 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.exporting.histories import write_history
 from twinledger.client.exporting.migrations import Migrations
+from twinledger.client.exporting.private_samples import write_private_samples
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.exporting.sample_windows import SampleWindows
 from twinledger.client.exporting.snapshot import Snapshot, with_needed
 from twinledger.client.exporting.spool import SeriesSpan, Spool, SpooledTwin, open_spool
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.reading.past import Past
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.access import TwinPolicy
@@ -58,6 +60,7 @@ async def export(
         work = _Work(session, reads, writer, spool, progress)
         await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
         await work.write_samples(is_wanted=samples)
+        await work.write_private_samples(is_wanted=samples)
         await work.write_histories(is_wanted=history)
         await work.finish()
     return Export(
@@ -83,6 +86,7 @@ class _Work:
     progress: ExportProgress | None
     sample_count: int = 0
     update_count: int = 0
+    private_count: int = 0
 
     async def write_graph(self, snapshot: Snapshot, *, has_samples: bool) -> None:
         """Writes models, twins and relationships. With a prefix, only the twins' own models."""
@@ -130,7 +134,9 @@ class _Work:
         )
         self.writer.has_relationship_properties |= any(it.properties for it in relationships)
         series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
-        self.spool.add(SpooledTwin(exported, twin.version, relationships, series))
+        private = tuple([(it.name, it.encode(b"")) for it in twin.private_series])
+        self.spool.add(SpooledTwin(exported, twin.version, relationships, series, private))
+        self.private_count += len(private)
         self.sample_count += sum(each.samples for each in series)
         self.update_count += twin.version
         self.writer.left_out.update(_omissions_of(twin))
@@ -171,6 +177,20 @@ class _Work:
                 self._report("Reading samples", done, self.sample_count)
             writer.left_out[Omission.PRUNED_SAMPLES] += windows.pruned
             writer.left_out[Omission.CORRECTED_VALUES] += windows.corrected
+
+    async def write_private_samples(self, *, is_wanted: bool) -> None:
+        """Writes the samples of private series, or counts those as left out."""
+        writer, calls, done = self.writer, HolderCalls(self.session, self.reads), 0
+        if not writer.holds_samples:
+            writer.left_out[Omission.UNFIT_PRIVATE_SERIES] = self.private_count
+        elif not is_wanted:
+            writer.left_out[Omission.UNASKED_PRIVATE_SERIES] = self.private_count
+        elif self.private_count:
+            for entry in self.spool:
+                self._report("Reading private series", done, self.private_count)
+                await write_private_samples(calls, entry, writer)
+                done += len(entry.private_records)
+            writer.left_out[Omission.SERIES_READERS] = done if writer.has_private_samples else 0
 
     async def write_histories(self, *, is_wanted: bool) -> None:
         """Writes the histories, or counts them as left out."""

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin
+from twinledger.twins.private.bindings import PrivateSeries
 
 
 class SeriesSpan(NamedTuple):
@@ -27,6 +28,12 @@ class SpooledTwin(NamedTuple):
     version: int
     relationships: list[ExportedRelationship]
     series: list[SeriesSpan]
+    private_records: tuple[tuple[str, bytes], ...] = ()
+
+    @property
+    def private(self) -> list[PrivateSeries]:
+        """Its private series."""
+        return [PrivateSeries.decode(*each) for each in self.private_records]
 
 
 class Spool:

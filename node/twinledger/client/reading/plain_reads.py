@@ -214,12 +214,12 @@ class PlainReads:
         return await self._session.read(attempt, timeout_seconds)
 
     async def watch(
-        self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
+        self, twin_ids: Sequence[str], prefix: str, after: Cursor | None, *, segments: bool = False
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields updates as they happen."""
         begin = after or await streams.newest(self._session)
         async for update in streams.watch(
-            self._session, twin_ids, prefix, begin, streams.unchecked
+            self._session, twin_ids, prefix, begin, streams.unchecked, segments=segments
         ):
             yield update
 

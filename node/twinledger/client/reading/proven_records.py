@@ -34,8 +34,10 @@ from twinledger.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
 
 if TYPE_CHECKING:
+    from twinledger.queries import segment_notices
     from twinledger.queries import updates as update_queries
 else:
+    segment_notices = deferred("twinledger.queries.segment_notices")
     update_queries = deferred("twinledger.queries.updates")
 
 _HASH_BYTES = 32
@@ -150,6 +152,11 @@ class ProvenTransaction:
         )
         return {(each.twin_id, each.version): each for each in updates}
 
+    def notices(self, index: int) -> list[twin_service_pb2.TwinUpdate]:
+        """Returns the notices of its segments, given its position in its block."""
+        raw = self.outcome_proof.transaction
+        return [*segment_notices.segment_notices(raw, self.receipt, self.header, index)]
+
     def withholds(self, twin_id: str, version: int) -> bool:
         """Returns whether an effect that the proof does not disclose made this version."""
         return (twin_id, version) not in self.updates and (twin_id, version) in self._of_effects
@@ -187,6 +194,8 @@ def proven_update(
     index = reported.origin.cursor.index
     if transaction.header.height == reported.origin.cursor.height:
         _check_index(transaction.outcome_proof, index)
+        if not reported.twin_id and reported in transaction.notices(index):
+            return reported
         if made := transaction.updates.get((reported.twin_id, reported.version)):
             update = twin_service_pb2.TwinUpdate()
             update.CopyFrom(made)

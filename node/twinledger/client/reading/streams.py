@@ -49,7 +49,13 @@ async def unchecked(response: twin_service_pb2.WatchResponse, after: Cursor) -> 
 
 
 async def watch(
-    session: Session, twin_ids: Sequence[str], prefix: str, after: Cursor, check: Check
+    session: Session,
+    twin_ids: Sequence[str],
+    prefix: str,
+    after: Cursor,
+    check: Check,
+    *,
+    segments: bool = False,
 ) -> AsyncGenerator[TwinUpdate, None]:
     """Yields every update after a cursor, in chain order, without gaps and without end."""
     cursor = after
@@ -59,6 +65,7 @@ async def watch(
             twin_ids=twin_ids,
             prefix=prefix,
             after=cursor.to_message(),
+            segments=segments,
         )
         return node.twins.Watch(request)
 

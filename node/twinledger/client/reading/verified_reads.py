@@ -293,10 +293,10 @@ class VerifiedReads:
         return await self._session.read(attempt, timeout_seconds)
 
     def watch(
-        self, twin_ids: Sequence[str], prefix: str, after: Cursor | None
+        self, twin_ids: Sequence[str], prefix: str, after: Cursor | None, *, segments: bool = False
     ) -> AsyncGenerator[TwinUpdate, None]:
         """Yields proven updates as they are certified; completeness is not proven."""
-        return verified_streams.watch(self._light, twin_ids, prefix, after)
+        return verified_streams.watch(self._light, twin_ids, prefix, after, segments=segments)
 
     async def prove_receipt(
         self, status: TransactionStatus, timeout_seconds: float | None

@@ -140,6 +140,8 @@ async def watch(
     twin_ids: Sequence[str],
     prefix: str,
     after: Cursor | None,
+    *,
+    segments: bool = False,
 ) -> AsyncGenerator[TwinUpdate, None]:
     """Yields the proven updates of some twins, or of all, in chain order."""
 
@@ -154,7 +156,7 @@ async def watch(
         height = _height_of(updates, previous)
         for each in updates:
             is_watched = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
-            if not is_watched and (twin_ids or prefix):
+            if not (is_watched or not (twin_ids or prefix) if each.twin_id else segments):
                 raise _unproven(f"it includes {each.twin_id}, which is not watched")
         indexes = {each.origin.cursor.index for each in updates}
         question = proofs.block_transactions(height, indexes)
@@ -163,7 +165,9 @@ async def watch(
         return [proven_update(each, proven) for each in updates], streams.after_block(height)
 
     begin = after or streams.after_block(await light.height())
-    async for update in streams.watch(light.session, twin_ids, prefix, begin, checked):
+    async for update in streams.watch(
+        light.session, twin_ids, prefix, begin, checked, segments=segments
+    ):
         yield update
 
 

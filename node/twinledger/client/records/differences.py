@@ -37,6 +37,8 @@ class Difference:
             its `result` or `error`; that of `content/PATH` one of its `commitment` and `readers`,
             or else of `erased_through`; that of `private/telemetry/SERIES` a list with the `from`,
             present `readers` and `keep_days` of each binding, and its `to` once it has ended.
+            A private series has `private`, and its latest sample's `time` or the code of why that
+            is `unknown`. Its value is only in the two states.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -118,6 +120,10 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         present: PropertyValue = {"commitment": record.commitment, "readers": [*record.readers]}
         erased: PropertyValue = {"erased_through": record.erased_through}
         yield content_leaf_key(record.path), erased if record.erased else present
+    for it in twin.private_latest:
+        sample: dict[str, PropertyValue] = {"unknown": it.error.code.value} if it.error else {}
+        sample |= {} if it.time_us is None else {"time": Timestamp(it.time_us)}
+        yield series_leaf_key(it.name), {"private": True, **sample}
     for private in twin.private_series:
         yield private_leaf_key(private.name), [_period(each) for each in private.bindings]
 

@@ -150,6 +150,9 @@ def _twin_rows(twin: Twin) -> Iterator[Row]:
     for series in twin.series:
         latest = f"{_value(series.value)} (latest of {series.count:,})"
         yield _key(f"telemetry/{series.name}"), latest, *_origin(series.origin)
+    for private in twin.private_series:
+        state = "(erased)" if private.latest.erased else "(private)"
+        yield _key(f"telemetry/{private.name}"), state, *_origin(private.origin)
     for link in twin.relationships:
         properties = f" {_value(link.properties)}" if link.properties else ""
         target = f"-> {twin_name(link.target_id)}{properties}"

@@ -1,7 +1,7 @@
 """Twins, their updates and traces of their relationships, as reads return them."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
 
@@ -30,6 +30,9 @@ from twinledger.twins.records import Action, Origin, Property, Relationship, Ser
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, telemetry_pb2, twin_service_pb2
+
+if TYPE_CHECKING:
+    from twinledger.proofs.series.gaps import Gap
 
 Item = TypeVar("Item")
 
@@ -261,19 +264,44 @@ class TwinSummary:
 
 
 @dataclass(frozen=True, slots=True)
+class LatestSample:
+    """The latest sample of a private series. Its printed form shows neither time nor value.
+
+    Attributes:
+        name: The series.
+        time_us: The sample's time; None if the series has no sample, or there is an `error`.
+        value: Its value.
+        error: Why it is not known, such as SERIES_IS_PRIVATE or SERIES_ERASED.
+        gaps: What is missing or refused, and could hold a later sample.
+    """
+
+    name: str
+    time_us: int | None = field(default=None, repr=False)
+    value: PropertyValue = field(default=None, repr=False)
+    error: LedgerError | None = field(default=None, compare=False)
+    gaps: "tuple[Gap, ...]" = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the error is its code."""
+        code = self.error and self.error.code.value
+        return record_to_json(self, value=value_to_json(self.value), error=code)
+
+
+@dataclass(frozen=True, slots=True)
 class Twin(TwinSummary):
     """A twin at one height, with its properties, relationships, series and commands.
 
     Attributes:
         properties: Ordered by section and path.
         relationships: Outgoing, ordered by name and target.
-        series: Its series of samples, ordered by name.
+        series: Its public series of samples, ordered by name.
         commands: Its newest requests, open or not, ordered by number.
         contents: The records of its private properties and files, erased ones too, by path.
         partial: Whether it has parts that this identity may not read.
         opened: Each private property that is not erased, with its value or the reason why there
             is none. `reported` and `desired` include those values that fit the twin's model.
         private_series: The records of its private series, erased ones too, by name.
+        private_latest: The latest sample of each of those, or the reason why it is not known.
     """
 
     properties: tuple[Property, ...]
@@ -284,6 +312,15 @@ class Twin(TwinSummary):
     partial: bool = False
     opened: tuple[OpenedContent, ...] = ()
     private_series: tuple[PrivateSeries, ...] = ()
+    private_latest: tuple[LatestSample, ...] = ()
+
+    @property
+    def latest(self) -> dict[str, PropertyValue]:
+        """The latest value of each series, by name; of a private one only if it could be read."""
+        private = {each.name for each in self.private_series}
+        values = {it.name: it.value for it in self.series if it.name not in private}
+        values |= {it.name: it.value for it in self.private_latest if it.time_us is not None}
+        return _by_path(values)
 
     @property
     def reported(self) -> dict[str, PropertyValue]:
@@ -307,7 +344,7 @@ class Twin(TwinSummary):
         own = name_entry(self.id)
         content = record_to_json(self, reported=reported, desired=desired, **own, **names)
         if not self.private_series:
-            del content["private_series"]
+            del content["private_series"], content["private_latest"]
         return content
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
@@ -367,7 +404,7 @@ class TwinUpdate:
 
     Attributes:
         twin_id: The twin.
-        version: Its version after the update.
+        version: Its version after the update; 0 if the update `is_private`.
         operation: The protobuf message, as signed or as an effect has it; `kind`, `changes`
             and `samples` are easier to read.
         operation_index: The operation's position in its transaction, from 0.
@@ -396,6 +433,23 @@ class TwinUpdate:
     effect_id: bytes | None = None
     opened: OpenedContent | None = None
     approval: int | None = None
+    _gaps: dict[str, Any] | None = None
+
+    def __repr__(self) -> str:
+        """Leaves a private operation out, so that logging an update discloses nothing."""
+        hidden = ("_gaps", "operation" if self.is_private else "")
+        names = (each for each in self.__match_args__ if each not in hidden)
+        return f"TwinUpdate({', '.join(f'{each}={getattr(self, each)!r}' for each in names)})"
+
+    @property
+    def is_private(self) -> bool:
+        """Whether a watch made it from a segment. Its operation is then in no block or history."""
+        return self._gaps is not None
+
+    @property
+    def gaps(self) -> "dict[str, tuple[Gap, ...]]":
+        """By series, the private samples that this update may lack, and why."""
+        return _by_path(self._gaps or {})
 
     @property
     def twin_name(self) -> str:
@@ -404,7 +458,8 @@ class TwinUpdate:
 
     def to_json(self) -> Any:
         """Returns its JSON form, with `twin_name` if that is not the twin's id."""
-        content = record_to_json(self, **name_entry(self.twin_id, "twin_name"))
+        private: dict[str, Any] = {"private": True, "gaps": self.gaps} if self.is_private else {}
+        content = record_to_json(self, **name_entry(self.twin_id, "twin_name"), **private)
         if self.approval is None:
             del content["approval"]
         return content

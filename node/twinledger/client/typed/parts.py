@@ -255,10 +255,16 @@ class TypedTwin(Generic[Shape_co]):
         return f"<{type(self.reported).__name__} {self.twin.id}, version {self.twin.version}>"
 
     def latest(self, series: TelemetryType[Item]) -> Item | None:
-        """Returns the value of a series' latest sample; None if it has none."""
+        """Returns the value of a series' latest sample; None if it has none.
+
+        Raises:
+            LedgerError: the reason why that of a private series is not known.
+        """
         self._require_own(series)
-        latest = (each.value for each in self.twin.series if each.name == series.name)
-        value = next(latest, None)
+        for each in self.twin.private_latest:
+            if each.name == series.name and each.error:
+                raise each.error
+        value = self.twin.latest.get(series.name)
         return None if value is None else series.read(value)
 
     def related(self, relationship: RelationshipType[Item]) -> dict[str, Item]:

@@ -104,7 +104,9 @@ class Publisher:
     async def _follow(self, ledger: Ledger, session: Session, after_height: int) -> None:
         prefix, start = self._publication.prefix, after_block(after_height)
         height, versions = 0, dict[str, int]()
-        async with aclosing(ledger.watch(prefix=prefix, after=start)) as updates:
+        async with aclosing(
+            ledger.watch(prefix=prefix, after=start, private_series=False)
+        ) as updates:
             async for update in updates:
                 if update.origin.height > height:
                     versions.clear()  # every read so far is older than this update

@@ -10,12 +10,13 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.frozen import frozen
 
 FORMAT_NAME: Final = "twinledger archive"
-VERSION: Final = 2
-"""Version 2 adds properties of relationships. An archive without any has version 1."""
+VERSION: Final = 3
+"""Version 2 adds properties of relationships, and 3 private samples. Writers use the least."""
 MANIFEST: Final = "manifest.json"
 TWINS: Final = "twins.jsonl"
 RELATIONSHIPS: Final = "relationships.jsonl"
 SAMPLES: Final = "samples.csv"
+PRIVATE_SAMPLES: Final = "private_samples.csv"
 HISTORY: Final = "history.jsonl"
 EARLIER_MODELS: Final = "earlier_models.jsonl"
 MODELS: Final = "models/{:04}.json"
@@ -29,6 +30,13 @@ _NO_PLACE: Final = "this format has no place for them"
 _NOT_FOR_AZURE: Final = "Azure Digital Twins would refuse them"
 _PRUNED: Final = "no node that answered has their blocks"
 _HIDDEN: Final = "export as an admin or auditor to get all"
+_TWINS: Final = "this counts the twins"
+_WHICH: Final = f"{_TWINS}; reading a series names its gaps"
+_LATER: Final = "nodes dropped that height meanwhile, so these twins' were read at a later one"
+_STAY_PRIVATE: Final = (
+    "an import keeps them private, but whoever has this export can read them, and no erasure"
+    " reaches it"
+)
 _CORRECTED: Final = (
     "it has the samples as they are corrected; those withdrawn before a series' first hour or"
     " after its last are not counted"
@@ -58,6 +66,12 @@ class Omission(Enum):
     UNASKED_SAMPLES = "samples", "add --samples to export them"
     PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
     CORRECTED_VALUES = "old values of corrected samples", _CORRECTED
+    UNASKED_PRIVATE_SERIES = "private series", "add --samples to export those that you may read"
+    OTHERS_SAMPLES = "twins' private samples for other readers", f"{_TWINS}; export as a reader"
+    ERASED_SAMPLES = "twins' private samples that were erased or have expired", _TWINS
+    FAULTY_SAMPLES = "twins' private samples that are missing, refused or disputed", _WHICH
+    LATER_SAMPLES = "states of twins' private series at the export's height", _LATER
+    SERIES_READERS = "readers and retentions of private series", _STAY_PRIVATE
     UNASKED_HISTORIES = "histories of twins", "add --history to export them"
     PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
     PRUNED_HISTORIES = "histories with updates in pruned blocks", _PRUNED
@@ -65,6 +79,7 @@ class Omission(Enum):
     UNFIT_MODELS = "models", _NO_PLACE
     UNFIT_RELATIONSHIPS = "relationships", _NO_PLACE
     UNFIT_SAMPLES = "samples", _NO_PLACE
+    UNFIT_PRIVATE_SERIES = "private series", _NO_PLACE
     UNFIT_HISTORIES = "histories of twins", _NO_PLACE
     DESIRED_VALUES = "desired values", _NO_PLACE
     UNMODELLED_TWINS = "twins without a DTDL model", _NOT_FOR_AZURE

@@ -80,7 +80,9 @@ def read_archive(path: Path, name: str) -> Iterator[Record]:
             yield ModelDocument(f"{name}/{member}", archive.document(member))
         yield from archive.entries(manifest.TWINS, _twin)
         yield from archive.entries(manifest.RELATIONSHIPS, _relationship)
-        yield from archive.samples()
+        yield from archive.samples(manifest.SAMPLES, sample_rows.COLUMNS)
+        private = archive.samples(manifest.PRIVATE_SAMPLES, sample_rows.PRIVATE_COLUMNS)
+        yield from map(sample_rows.as_private, private)
         yield from archive.earlier_models()
 
 
@@ -147,12 +149,12 @@ class _Archive:
                     record = convert(position, json_form.parse(line))
                 yield record
 
-    def samples(self) -> Iterator[Record]:
+    def samples(self, member: str, columns: tuple[str, ...]) -> Iterator[Record]:
         """Yields the runs of samples, if there are any."""
-        if manifest.SAMPLES not in self.files:
+        if member not in self.files:
             return
-        file, header = f"{self._name}/{manifest.SAMPLES}", ",".join(sample_rows.COLUMNS)
-        for first, lines in self._blocks(manifest.SAMPLES):
+        file, header = f"{self._name}/{member}", ",".join(columns)
+        for first, lines in self._blocks(member):
             if first == 1 and lines[0].rstrip("\r") != header:
                 detail = f"{Position(file, 1)}: expected the header {header}"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)

@@ -9,6 +9,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
+from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS, as_private
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import (
@@ -52,8 +53,8 @@ ABOUT: Final = "about.json"
 DESCRIBED_COLUMNS: Final = ("source", "name", "target", "properties")
 """The header of a table of relationships that has their properties."""
 _NO_OBJECT: Final = "the properties of a relationship are not a JSON object"
-_TABLES: Final = ("twins", "relationships", "samples")
-_SHEET: Final = re.compile(r"(twins|relationships|samples)( \d+)?")
+_TABLES: Final = ("twins", "relationships", "samples", "private_samples")
+_SHEET: Final = re.compile(r"(twins|relationships|samples|private_samples)( \d+)?")
 _DESCRIPTION_BYTES_MAX: Final = 2**20
 _LOSSES_MAX: Final = 100
 _CSV: Final = TableMapping(separator=",", header_row=1)
@@ -147,6 +148,8 @@ def _records(table: Table) -> Iterator[Record]:
         return exported_relationships(table)
     if tuple(table.header) == ("time", "twin", "series", "value"):
         return _samples(table)
+    if tuple(table.header) == PRIVATE_COLUMNS:
+        return private_samples(table)
     detail = f"{table.name} no longer has the header that the export wrote; import it on its own"
     raise LedgerError(Code.FILE_UNREADABLE, detail)
 
@@ -216,6 +219,11 @@ def _relationship(table: Table, block: Block, index: int) -> Iterator[Record]:
     else:
         position = Position(table.name, row[0])
         yield RelationshipEntry(position, source, name, target, properties)
+
+
+def private_samples(table: Table) -> Iterator[Record]:
+    """Yields the records of a table of private samples that an export wrote."""
+    return map(as_private, _samples(table))
 
 
 def _samples(table: Table) -> Iterator[Record]:

@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Note, Record
@@ -115,6 +116,20 @@ def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:
     return table
 
 
+def _exported(table: Table, options: set[str]) -> Iterator[Record] | None:
+    """Returns the records of a table that an export wrote, unless options say otherwise."""
+    if is_exported_register(table.header) and options <= {"id", "sheet"}:
+        return exported.exported_twins(table)
+    if options <= {"sheet"} and tuple(table.header) == exported.DESCRIBED_COLUMNS:
+        return exported.exported_relationships(table)
+    if PRIVATE_COLUMNS[-1] not in table.header or not {"twin", "series"} <= set(table.header):
+        return None
+    if options <= {"sheet"} and tuple(table.header) == PRIVATE_COLUMNS:
+        return exported.private_samples(table)
+    detail = f"{table.name} has exported private samples; keep its columns, and give no options"
+    raise LedgerError(Code.BAD_REQUEST, f"{detail} for tables")
+
+
 def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     if mapping.parts:
         return parts.read_parts(table, mapping, _records)
@@ -126,10 +141,8 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     if len(kinds := [it[0] for it in (of_samples, of_registers, of_relationships) if it]) > 1:
         detail = f"{' and '.join(kinds)} are for different kinds of table; import each on its own"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    if is_exported_register(table.header) and given.keys() <= {"id", "sheet"}:
-        return exported.exported_twins(table)
-    if given.keys() <= {"sheet"} and tuple(table.header) == exported.DESCRIBED_COLUMNS:
-        return exported.exported_relationships(table)
+    if (records := _exported(table, set(given))) is not None:
+        return records
     if of_registers and not mapping.id:
         detail = f"{table.name}: {of_registers[0]} is for a register of twins: add --id COL"
         raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "id"})

@@ -94,15 +94,19 @@ class ArchiveWriter(Writer):
                 line = _compact({**entry, "starts": starts[first : first + _ROWS_AT_ONCE]})
                 self._write(manifest.EARLIER_MODELS, line + "\n")
 
-    def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
+    def write_samples(self, hours: Iterable[HourOfSamples], *, is_private: bool = False) -> None:
         """Adds a row for each sample."""
-        if manifest.SAMPLES not in self._files:
-            self._write(manifest.SAMPLES, ",".join(sample_rows.COLUMNS) + "\n")
+        member, columns = manifest.SAMPLES, sample_rows.COLUMNS
+        if is_private:
+            member, columns = manifest.PRIVATE_SAMPLES, sample_rows.PRIVATE_COLUMNS
+            self.has_private_samples = True
+        if member not in self._files:
+            self._write(member, ",".join(columns) + "\n")
         for twin_id, series, times_us, values in hours:
             for start in range(0, len(values), _ROWS_AT_ONCE):
                 part = slice(start, start + _ROWS_AT_ONCE)
                 text = sample_rows.rows_text(twin_id, series, times_us[part], values[part])
-                self._write(manifest.SAMPLES, text, len(values[part]))
+                self._write(member, text, len(values[part]))
             self.counts["samples"] += len(values)
 
     def write_update(self, update: Mapping[str, Any]) -> None:
@@ -112,9 +116,10 @@ class ArchiveWriter(Writer):
 
     def finish(self) -> None:
         """Writes the manifest, and makes sure that no reader takes the file for a zip bomb."""
+        earlier = 2 if self.has_relationship_properties else 1
         content = {
             "format": manifest.FORMAT_NAME,
-            "version": manifest.VERSION if self.has_relationship_properties else 1,
+            "version": manifest.VERSION if self.has_private_samples else earlier,
             "description": _DESCRIPTION,
             **self.description(),
             "files": self._files,

@@ -13,7 +13,9 @@ from twinledger.exchange.tables.exported import ABOUT
 from twinledger.exchange.writers.tables import Cell, TableWriter, Value
 from twinledger.exchange.writers.writer import ExportedRelationship
 
-FOLDER_FILES: Final = frozenset({ABOUT, "twins.csv", "relationships.csv", "samples.csv"})
+FOLDER_FILES: Final = frozenset(
+    {ABOUT, "twins.csv", "relationships.csv", "samples.csv", "private_samples.csv"}
+)
 
 _FOREIGN_LETTER: Final = re.compile(r"[^\W\d\x00-\x7f]")
 

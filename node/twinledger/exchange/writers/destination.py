@@ -65,7 +65,7 @@ class Destination:
             finally:
                 with suppress(OSError):  # on a full disk, closing would hide the first error
                     writer.open_files.close()
-            self._publish(writer.path)
+            self._publish(writer.path, is_private=writer.has_private_samples)
 
     def _check_free(self) -> None:
         if not os.path.lexists(self.path):
@@ -87,12 +87,14 @@ class Destination:
         if self._is_folder and not (self.path.is_symlink() or platform.may_empty(self.path)):
             raise LedgerError(Code.EXPORT_FAILED, f"you may not change the folder {self.path}")
 
-    def _publish(self, finished: Path) -> None:
+    def _publish(self, finished: Path, *, is_private: bool) -> None:
         for file in finished.iterdir() if self._is_folder else [finished]:
             with file.open("r+b") as stream:
                 platform.sync(stream.fileno())
         self._check_free()  # again: the export may have taken hours
-        if self.path.exists():
+        if is_private:
+            finished.chmod(0o700 if self._is_folder else 0o600)
+        elif self.path.exists():
             platform.copy_permissions(self.path, finished)  # it may have been private
         if self._is_folder and self.path.exists():
             self._swap_folders(finished)

@@ -54,6 +54,7 @@ class Writer(ABC):
         counts: How many models, twins, relationships, samples and updates it has written.
         left_out: What the export lacks. The caller adds to it too.
         has_relationship_properties: Whether a relationship has any. The caller sets it.
+        has_private_samples: Whether it has written any.
         open_files: What must be closed, whether or not the export is finished.
     """
 
@@ -69,6 +70,7 @@ class Writer(ABC):
         )
         self.left_out: Counter[Omission] = Counter()
         self.has_relationship_properties: bool = False
+        self.has_private_samples: bool = False
         self.open_files: ExitStack = ExitStack()
 
     def begin(self, models: Mapping[str, Model]) -> None:  # noqa: B027 - most need no models yet
@@ -94,8 +96,11 @@ class Writer(ABC):
         """Writes the models of samples, if it `holds_earlier_models`."""
         raise NotImplementedError
 
-    def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
-        """Adds samples, if it `holds_samples`. They come ordered by twin, hour and series."""
+    def write_samples(self, hours: Iterable[HourOfSamples], *, is_private: bool = False) -> None:
+        """Adds samples, if it `holds_samples`. They come ordered by twin, hour and series.
+
+        Private ones come after all others, and up to 32 series of a twin at a time.
+        """
         raise NotImplementedError
 
     def write_update(self, update: Mapping[str, Any]) -> None:

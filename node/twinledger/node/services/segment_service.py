@@ -1,14 +1,18 @@
 """SegmentService: staging and reading the samples of private series."""
 
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from typing import ClassVar
 
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.node.calls.authentication import Caller, visibility_of
-from twinledger.node.calls.methods import FIELDS, TRANSACTIONS, Audience, rpc
+from twinledger.node.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.segments.keeping import Segments
+from twinledger.node.segments.reading.excerpts import read_excerpt
+from twinledger.node.segments.reading.latest import LatestSearch, RuledOut
+from twinledger.node.segments.reading.source import SeriesReads
 from twinledger.node.services.blind_rules import BlindRules
 from twinledger.node.services.write_terms import WriteTerms
 from twinledger.v1 import segment_service_pb2 as pb
@@ -23,6 +27,23 @@ class SegmentService:
 
     holdings: Holdings
     segments: Segments
+    series: SeriesReads
+    _ruled_out: RuledOut = field(default_factory=RuledOut)
+
+    @rpc(Audience.PER_CALLER, LISTS)
+    async def read_excerpt(
+        self, request: pb.ReadExcerptRequest, caller: Caller
+    ) -> pb.ReadExcerptResponse:
+        """Returns what a segment has for a watch."""
+        return await self.series.run(caller, partial(read_excerpt, request), request.height)
+
+    @rpc(Audience.PER_CALLER, FIELDS)
+    async def find_latest(
+        self, request: pb.FindLatestRequest, caller: Caller
+    ) -> pb.FindLatestResponse:
+        """Returns the latest sample of each private series of a twin."""
+        search = partial(LatestSearch, request.twin_id, self._ruled_out)
+        return await self.series.run(caller, lambda it: search(it).run(), request.min_height)
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     async def get_write_terms(

@@ -20,6 +20,7 @@ from twinledger.node.calls.methods import FIELDS, LISTS, Audience, page_size, rp
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import before_protocol_3, older_clients
+from twinledger.node.segments.reading.excerpts import may_concern
 from twinledger.node.services.rendering import (
     fleet_rule_message,
     permission_number,
@@ -30,7 +31,7 @@ from twinledger.node.services.rendering import (
     twin_message,
 )
 from twinledger.node.services.updates import Sendable, Updates
-from twinledger.node.services.watchers import Watcher, Watchers
+from twinledger.node.services.watchers import WATCHED_MAX, Watcher, Watchers
 from twinledger.node.services.writer_rules import rules_for_writer
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
 from twinledger.queries.twin_rules import MOVES_MAX, twin_rules
@@ -68,8 +69,6 @@ _GROUNDS: Final = {
     Ground.DEFAULT: pb.GROUND_DEFAULT,
     Ground.CLOSED: pb.GROUND_CLOSED,
 }
-_MAX_WATCHED: Final = 100
-"""The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _POLICIES_A_TWIN: Final = 16
 """So many policies are searched for a name in the time that it takes to examine one twin."""
 _TWINS_ASKED_MAX: Final = 100
@@ -221,13 +220,15 @@ class TwinService:
     @rpc(Audience.PER_CALLER, LISTS)
     async def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncIterator[bytes]:
         """Yields every update after a cursor."""
-        if len(request.twin_ids) > _MAX_WATCHED:
-            raise LedgerError(Code.BAD_REQUEST, f"at most {_MAX_WATCHED} twins; use a prefix")
+        if len(request.twin_ids) > WATCHED_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {WATCHED_MAX} twins; use a prefix")
         clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
         position = self._start(request)
         if caller.lacks_protocol_3:
             await self.readers.run(caller.sender, self._check_watched, request.twin_ids, caller)
-        with self.watchers.watching(request.twin_ids, request.prefix) as watcher:
+        with self.watchers.watching(
+            request.twin_ids, request.prefix, segments=request.segments
+        ) as watcher:
             while True:
                 newest = self.notifier.height
                 watcher.begin()
@@ -263,21 +264,27 @@ class TwinService:
                 each
                 for each in self.updates.of_block(height)
                 if each.update.origin.cursor.index > after_index
-                and watcher.wants(each.update.twin_id)
+                and (
+                    watcher.wants(each.update.twin_id) if each.update.twin_id else watcher.segments
+                )
             ]
-            updates = self._disclosed(watched, caller) if watched else b""
+            updates = self._disclosed(watched, watcher, caller) if watched else b""
             if updates:
                 cursor = pb.WatchResponse(cursor=_cursor_after(height)).SerializeToString()
                 return updates + cursor, _Position(height + 1)
         return b"", _Position(height + 1)
 
-    def _disclosed(self, updates: Sequence[Sendable], caller: Caller) -> bytes:
+    def _disclosed(self, updates: Sequence[Sendable], watcher: Watcher, caller: Caller) -> bytes:
         """Returns the updates as far as the caller may read them under the current rules."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
             visibility, is_outdated = visibility_of(caller, state), caller.is_outdated
             lacks_protocol_3 = caller.lacks_protocol_3
             for update, raw in updates:
+                if not update.twin_id:
+                    if may_concern(visibility, watcher, update.operation.commit_segment):
+                        parts.append(raw)
+                    continue
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
                 readable = visibility.update(update)

@@ -14,6 +14,8 @@ from typing import Final, NamedTuple, Self
 from twinledger.ledger.block import executed_transactions
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Receipt
+from twinledger.queries.segment_notices import may_commit_segments, segment_notices
 from twinledger.queries.updates import updates_of
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.store import ChainStore
@@ -48,12 +50,12 @@ class Updates:
     _cache_bytes: int = 0
 
     def of_block(self, height: int) -> tuple[Sendable, ...]:
-        """Returns a block's updates in chain order."""
+        """Returns a block's updates and its notices of segments, in chain order."""
         with self._lock:
             if height in self._cache:
                 self._cache.move_to_end(height)
                 return self._cache[height]
-        updates = tuple(map(Sendable.of, stored_updates(self.chain.block(height))))
+        updates = tuple(map(Sendable.of, _with_notices(self.chain.block(height))))
         with self._lock:
             if height not in self._cache:
                 self._cache[height] = updates
@@ -86,6 +88,19 @@ class Updates:
                 if update.twin_id == twin_id and update.version in wanted
             ]
         return updates
+
+
+def _with_notices(block: StoredBlock) -> list[pb.TwinUpdate]:
+    updates = [*stored_updates(block)]
+    if indexes := [at for at, raw in enumerate(block.receipts) if may_commit_segments(raw)]:
+        transactions = executed_transactions(block.payload, len(block.receipts))
+        header = BlockHeader.decode(block.header)
+        for at in indexes:
+            updates += segment_notices(
+                transactions[at], Receipt.decode(block.receipts[at]), header, at
+            )
+        updates.sort(key=attrgetter("origin.cursor.index"))
+    return updates
 
 
 def _size(updates: Iterable[Sendable]) -> int:

@@ -11,7 +11,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.queries.segment_notices import may_commit_segments
 
+WATCHED_MAX: Final = 100
+"""The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _AT_ONCE: Final = 100
 """The most watchers woken in one turn of the event loop."""
 
@@ -22,6 +25,8 @@ class Watcher:
 
     twin_ids: frozenset[str]
     prefix: str
+    segments: bool = False
+    """Whether it also waits for segments, whatever twins they hold."""
     updated_at: int | None = None
     """The first block since `begin` that updated a watched twin."""
     closed: bool = False
@@ -63,30 +68,40 @@ class Watchers:
 
     _by_twin: dict[str, set[Watcher]] = field(default_factory=dict)
     _by_prefix: dict[str, set[Watcher]] = field(default_factory=dict)
+    _of_segments: set[Watcher] = field(default_factory=set)
     _closed: bool = False
 
     @contextmanager
-    def watching(self, twin_ids: Collection[str], prefix: str) -> Iterator[Watcher]:
+    def watching(
+        self, twin_ids: Collection[str], prefix: str, *, segments: bool = False
+    ) -> Iterator[Watcher]:
         """Registers a watcher while entered. Without ids and prefix it watches all twins."""
-        watcher = Watcher(frozenset(twin_ids), prefix, closed=self._closed)
+        watcher = Watcher(frozenset(twin_ids), prefix, segments, closed=self._closed)
         entries = [(self._by_twin, each) for each in watcher.twin_ids]
         if prefix or not twin_ids:
             entries.append((self._by_prefix, prefix))
         for index, key in entries:
             index.setdefault(key, set()).add(watcher)
+        if segments:
+            self._of_segments.add(watcher)
         try:
             yield watcher
         finally:
+            self._of_segments.discard(watcher)
             for index, key in entries:
                 index[key].remove(watcher)
                 if not index[key]:
                     del index[key]
 
-    def executed(self, height: int, updated: Collection[str]) -> None:
+    def executed(
+        self, height: int, updated: Collection[str], receipts: Collection[bytes] = ()
+    ) -> None:
         """Wakes the watchers of the twins that a block has updated."""
         if not self._by_twin and not self._by_prefix:
             return
         woken = set[Watcher]()
+        if self._of_segments and any(map(may_commit_segments, receipts)):
+            woken |= self._of_segments
         ids = sorted(set(updated))
         for twin_id in ids:
             woken |= self._by_twin.get(twin_id, frozenset())

@@ -93,6 +93,7 @@ _SECTION: Final = {
 _ABSENT_IF_EMPTY: Final[dict[type, tuple[str, ...]]] = {
     ErrorBody: ("fields",),
     Link: ("properties",),
+    Totals: ("gaps",),
     Transaction: ("approval_attempts",),
     TransactionReceipt: ("approvals",),
     TwinPolicy: ("fleet_rules",),

@@ -25,12 +25,12 @@ from twinledger.twins.series.range_totals import Totals, combined
 _WARNINGS_MAX: Final = 5
 
 
-def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap]) -> None:
+def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap], *, may_raise: bool = True) -> None:
     """Warns of the first few gaps of an answer."""
     texts = [f"{series} of {twin_id}: {replace(it, is_makers_word=False)}" for it in gaps]
     if rest := texts[_WARNINGS_MAX:]:
         texts[_WARNINGS_MAX:] = [f"{series} of {twin_id} has {plural(len(rest), 'more gap')}."]
-    warn(findings("SERIES_HAS_GAPS", texts, twin=twin_id, name=series))
+    warn(findings("SERIES_HAS_GAPS", texts, twin=twin_id, name=series), may_raise=may_raise)
 
 
 def _within(gaps: Iterable[Gap], from_us: int, to_us: int) -> tuple[Gap, ...]:

@@ -1,10 +1,10 @@
 """Reads a period of a private series as claims, page by page, and checks each."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Final, cast
+from typing import Any, Final, TypeVar, cast
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.private_series.reading.holder_calls import (
@@ -24,11 +24,14 @@ from twinledger.proofs.series.checking import read_series
 from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.series.scope import Scope
+from twinledger.proofs.series.several import SeveralSeries, read_several, records_in
 from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.v1.ledger_service_pb2 import ProveRequest
 
 _PAGE_BYTES_MAX: Final = 1 << 30
 """All pieces of a page are in memory together."""
+
+Page = TypeVar("Page", ProvenSeries, SeveralSeries)
+_Check = Callable[[SeriesClaim, Checkpoint | None], Page]
 
 
 def require(condition: object, fault: str) -> None:
@@ -39,7 +42,7 @@ def require(condition: object, fault: str) -> None:
 
 async def page_request(
     calls: HolderCalls, question: Question, min_height: int = 0
-) -> tuple[ProveRequest, Checkpoint | None]:
+) -> tuple[Any, Checkpoint | None]:
     """Returns a request that sees this client's writes, and the head by which it is checked."""
     request, head = question.to_message(0), None
     request.page.SetInParent()
@@ -59,6 +62,7 @@ class SeriesPages:
         height: The block after which it is read. By default, each page is of the newest.
         gaps: What the pages so far lack.
         refusal: The reason why nothing could be read so far, if that is so.
+        reached_us: The end of the pages so far.
     """
 
     calls: HolderCalls
@@ -67,16 +71,31 @@ class SeriesPages:
     height: int | None = None
     gaps: list[Gap] = field(default_factory=list)
     refusal: LedgerError | None = None
+    reached_us: int = 0
     _has_page: bool = False
+    _several: Sequence[PrivateSeries] = ()
 
-    async def read(self, from_us: int, to_us: int, detail: str) -> AsyncIterator[ProvenSeries]:
+    def read(self, from_us: int, to_us: int, detail: str) -> AsyncIterator[ProvenSeries]:
         """Yields the pages of whole hours, oldest first."""
-        readers = {reader for each in self.record.bindings for reader in each.readers}
+        return self._read(read_series, from_us, to_us, detail)
+
+    def read_with(
+        self, others: Sequence[PrivateSeries], from_us: int, to_us: int
+    ) -> AsyncIterator[SeveralSeries]:
+        """Does the same for the samples of this and more series of the twin together."""
+        self._several = [self.record, *others]
+        return self._read(read_several, from_us, to_us, "samples")
+
+    async def _read(
+        self, check: _Check[Page], from_us: int, to_us: int, detail: str
+    ) -> AsyncIterator[Page]:
+        bindings = (it for each in self._several or [self.record] for it in each.bindings)
+        readers = {reader for each in bindings for reader in each.readers}
         hours = (to_us - from_us) // HOUR_US
         while from_us < to_us:
             scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
             try:
-                page = await self.calls.best(readers, partial(self._page, scope, []))
+                page, end_us = await self.calls.best(readers, partial(self._page, check, scope, []))
             except LedgerError as error:
                 if error.code in TOO_LARGE and (hours := (scope.to_us - from_us) // HOUR_US // 2):
                     continue
@@ -87,27 +106,33 @@ class SeriesPages:
                 from_us, self.refusal = scope.to_us, None if self._has_page else error
             else:
                 self.gaps += [each for each in page.gaps if each.kind is not GapKind.PUBLIC]
-                from_us, self.refusal, self._has_page = page.totals.to_us, None, True
+                from_us, self.refusal, self._has_page = end_us, None, True
                 yield page
-            hours *= 2
+            hours, self.reached_us = min(2 * hours, to_us), from_us
 
     async def _page(
-        self, scope: Scope, earlier: list[SeriesClaim], node: RemoteNode, seconds: float
-    ) -> tuple[ProvenSeries, int]:
+        self,
+        check: _Check[Page],
+        scope: Scope,
+        earlier: list[SeriesClaim],
+        node: RemoteNode,
+        seconds: float,
+    ) -> tuple[tuple[Page, int], int]:
         """Returns a node's page, completed from the `earlier` holders', and how much it lacks."""
         if earlier:
             scope = Scope(scope.from_us, earlier[-1].to_us, earlier[-1].detail)
         claim, head = await self._claim(scope, node, seconds)
         if earlier and _outline(earlier[-1]) == _outline(claim):
             claim = _joined(claim, earlier[-1])
-        page = await asyncio.to_thread(read_series, claim, head)
-        require(not page.public, "it has public totals, which were not asked for")
+        page = await asyncio.to_thread(check, claim, head)
+        require(not getattr(page, "public", 0), "it has public totals that were not asked for")
         earlier.append(claim)
         is_own = self.calls.is_own(node)
         gaps = [it for it in page.gaps if it.is_makers_word]
         doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
         lacking_us = sum(each.to_us - each.from_us for each in doubted)
-        return page, lacking_us and lacking_us - len(earlier)  # of equals, the later has more
+        # Of pages with equal gaps, the later one has the segments of both.
+        return (page, claim.to_us), lacking_us and max(lacking_us - len(earlier), 1)
 
     async def _claim(
         self, scope: Scope, node: RemoteNode, seconds: float
@@ -115,10 +140,15 @@ class SeriesPages:
         fields = {"twin_id": self.twin_id, "series": self.record.name, "without_public": True}
         question = Question("series", {**fields, **scope._asdict(), "height": self.height})
         request, head = await page_request(self.calls, question)
+        request.page.several.extend(each.name for each in self._several)
         response = await node.ledger.Prove(request, timeout=seconds)
         claim = cast("SeriesClaim", decode_claim(response.claim))
         height = head.height if head and self.height is None else self.height
         question.fields.update(to_us=None, height=height)
+        if self._several:
+            question.fields["series"] = None
+            names = {each.name for each in records_in(claim.state.twin)}
+            require(names == set(request.page.several), "it proves other series than were asked")
         is_asked = answers(claim, question) and scope.from_us < claim.to_us <= scope.to_us
         require(is_asked, f"{node.address} proves something else than was asked")
         if response.next_file and scope.detail != "samples" and any(it.seal for it in claim.days):

@@ -5,18 +5,22 @@ claim with other segments opened. Costs are counted in samples, so they do not d
 """
 
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import Final
+from typing import Any, Final
 
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, PATH_DEPTH_MAX
 from twinledger.node.segments.reading.source import ReadableFiles
 from twinledger.proofs.building.permitted_claims import PermittedClaims
-from twinledger.proofs.building.reads import state_claim
+from twinledger.proofs.building.reads import parts_claim, state_claim
+from twinledger.proofs.building.series import SeriesDraft
 from twinledger.proofs.bundle import encode_claim
+from twinledger.proofs.claims import SeriesClaim
 from twinledger.proofs.series.scope import DayScope, Scope, Span, day_scopes
+from twinledger.proofs.series.several import SERIES_MAX, records_in, spans_of
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.tree import meets
 from twinledger.twins.private import bindings
@@ -63,9 +67,7 @@ class _Piece(ReadableFiles):
         return not self.next_file and super().is_original(collection, day, entry)
 
 
-def series_page(
-    permitted: PermittedClaims, files: ReadableFiles, request: pb.ProveRequest
-) -> pb.ProveResponse:
+def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) -> pb.ProveResponse:
     """Returns the claim of the first page of a period, or of a piece of that page."""
     asked, state = pb.SeriesClaim(), files.visibility.state
     asked.CopyFrom(request.series)
@@ -73,9 +75,15 @@ def series_page(
     scope.check()
     twin_id = files.visibility.load(names.twin_id(asked.twin_id)).twin_id
     twin = bindings.find_private_twin(state, twin_id)
-    record = bindings.find_private_series(state, twin_id, asked.series)
-    every = scope.spans(record, twin.number) if twin and record else ()
-    spans = [each for each in every if files.gives(twin_id, asked.series, each.binding)]
+    several = sorted(set(request.page.several))
+    if len(several) > SERIES_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"at most {SERIES_MAX} series")
+    spans = list[Span]()
+    for name in several or [asked.series]:
+        record = bindings.find_private_series(state, twin_id, names.path(name, PATH_DEPTH_MAX))
+        every = scope.spans(record, twin.number) if twin and record else ()
+        spans += [each for each in every if files.gives(twin_id, name, each.binding)]
+    spans.sort(key=lambda each: each.slot)
     if request.page.only_number:
         if twin is None or not spans:
             raise LedgerError(Code.SERIES_IS_PRIVATE, twin_id)
@@ -85,8 +93,35 @@ def series_page(
         asked.to_us = _page_end(files, spans) or asked.to_us
     spans = [each._replace(to_us=min(each.to_us, asked.to_us)) for each in spans]
     piece = _Piece(files.held, files.visibility, files.lacking, spans=spans, first_file=first_file)
-    claim = replace(permitted, source=piece).series(asked)
+    permitted = replace(permitted, source=piece)
+    claim = _of_several(permitted, piece, asked, several) if several else permitted.series(asked)
     return pb.ProveResponse(claim=encode_claim(claim), next_file=piece.next_file)
+
+
+def _of_several(
+    permitted: PermittedClaims, files: ReadableFiles, asked: pb.SeriesClaim, series: list[str]
+) -> SeriesClaim:
+    twin_id, height = names.twin_id(asked.twin_id), asked.height or None
+    keys = [bindings.private_leaf_key(each).encode() for each in series]
+    for key in keys:
+        permitted.visibility.require_leaf(twin_id, key)
+    builder, state = permitted.builder, files.visibility.state
+    draft = SeriesDraft(builder, files, state, (twin_id, series[0]), height)
+    (twin,) = parts_claim(builder, {twin_id: keys}, height).twins
+    scope = _SeveralScope(asked.from_us, asked.to_us, "samples")
+    scope.records = records_in(twin)
+    claim = draft.claim(scope, (), with_public=False)
+    return replace(claim, state=replace(claim.state, twin=twin))
+
+
+class _SeveralScope(Scope):
+    """A period that has the spans of all its series, whichever of them a draft asks for."""
+
+    records: list[bindings.PrivateSeries]
+
+    def spans(self, record: bindings.PrivateSeries, twin_number: int) -> Iterator[Span]:
+        del record
+        return spans_of(Scope(*self), self.records, twin_number)
 
 
 def _page_end(files: ReadableFiles, spans: list[Span]) -> int | None:
@@ -94,12 +129,13 @@ def _page_end(files: ReadableFiles, spans: list[Span]) -> int | None:
     ids, spent = {each.binding.collection for each in spans}, 0
     collections = filter(None, (find_collection(files.visibility.state, each) for each in ids))
     for day, scopes in groupby(day_scopes(spans, collections), lambda each: each.day):
+        day_us: int = day * DAY_US
         costs = sum((_hourly_costs(files, each) for each in scopes), Counter[int]())
         if spent and spent + costs.total() > PAGE_COST:
-            return day * DAY_US  # a whole sealed day is proven by one leaf
+            return day_us  # a whole sealed day is proven by one leaf
         for hour, cost in sorted(costs.items()):
             if spent and spent + cost > PAGE_COST:
-                return day * DAY_US + hour * HOUR_US
+                return day_us + hour * HOUR_US
             spent += cost
     return None
 

@@ -5,10 +5,11 @@ unshared or has expired, although a file may still hold it.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.node.calls.authentication import Caller, visibility_of
@@ -23,6 +24,7 @@ from twinledger.twins.private.days import Day, Seal, SegmentEntry
 from twinledger.twins.visibility import Visibility
 
 _OBTAINED_DAYS_MAX: Final = 4
+_TAIL: Final = 16
 _NOT_HERE: Final = (Code.CONTENT_UNAVAILABLE, Code.CONTENT_DAMAGED)
 
 Result = TypeVar("Result")
@@ -58,16 +60,31 @@ class ReadableFiles:
         """Returns the first day that has not expired."""
         return self.held.first_kept_day(Collection(self.held.holdings.member, (), keep_days))
 
-    def entries(self, collection: str, day: int, after: int) -> Sequence[SegmentEntry]:
+    def entries(
+        self, collection: str, day: int, after: int, last: int = INT_MAX
+    ) -> Sequence[SegmentEntry]:
         """Returns a day's segments after some; none unless this node knows them all."""
         with suppress_codes(*_NOT_HERE):
-            return self.held.entries(self.visibility.state, collection, day, after)
+            return self.held.entries(self.visibility.state, collection, day, after, last)
         self.lacking.add((collection, day))
         return ()
 
+    def newest_first(
+        self, collection: str, day: int, after: int, last: int
+    ) -> Iterator[SegmentEntry]:
+        """Yields what `entries` returns, backwards, and reads little more than is taken."""
+        size = _TAIL
+        while last > after and (
+            part := self.entries(collection, day, max(after, last - size), last)
+        ):
+            yield from reversed(part)
+            last, size = last - size, 4 * size
+
     def seal(self, collection: str, day: int, record: Day) -> Seal | None:
         """Returns the seal that this node answers from, if a record of some height has it."""
-        used = self.held.seal(self.visibility.state, collection, day) if record.seals else None
+        used = None
+        with suppress_codes(*_NOT_HERE):
+            used = self.held.seal(self.visibility.state, collection, day) if record.seals else None
         return next((it for it in record.seals if used and it.number == used.number), None)
 
     def open(self, collection: str, day: int, of: SegmentEntry | Seal) -> SegmentFile | None:
@@ -98,8 +115,11 @@ class SeriesReads:
     segments: Segments
     threads: ReaderThreads
 
-    async def run(self, caller: Caller, read: Callable[[ReadableFiles], Result]) -> Result:
+    async def run(
+        self, caller: Caller, read: Callable[[ReadableFiles], Result], min_height: int = 0
+    ) -> Result:
         """Runs a read. If it lacks a file, it runs again after an attempt to fetch that."""
+        await self.segments.held.holdings.notifier.reached(min_height)
         held, lacking = self.segments.held, set[tuple[str, int]]()
 
         def on_state() -> Result:

@@ -1,0 +1,111 @@
+"""Reads the hours of a private series that are to be corrected, and checks the result.
+
+The ledger cannot see whether a private correction meets its sample. So the hours are read again
+afterwards: of two corrections of one sample, only the first has an effect.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from itertools import groupby
+
+from twinledger.client.connection.session import Session
+from twinledger.client.correcting.hours import Hour
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages
+from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.samples import Samples
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.keys import KeyParts
+from twinledger.twins.series.corrections import Correction, SampleChange
+from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.totals import sample_bytes
+
+_CODES = {
+    GapKind.PRIVATE: Code.SERIES_IS_PRIVATE,
+    GapKind.ERASED: Code.SERIES_ERASED,
+    GapKind.EXPIRED: Code.SERIES_ERASED,
+    GapKind.MISSING: Code.CONTENT_UNAVAILABLE,
+}
+
+
+class PrivateHours:
+    """The hours of some times of one series.
+
+    Attributes:
+        absent_us: Those times that have no private sample.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        reads: Reads,
+        twin_id: str,
+        record: PrivateSeries,
+        seconds: float | None,
+    ) -> None:
+        self._pages = SeriesPages(HolderCalls(session, reads, seconds), twin_id, record)
+        self._name = f"{record.name} of {twin_id}"
+        self._samples = defaultdict[int, Samples](Samples)
+        self._corrections = defaultdict[int, list[Correction]](list)
+        self._bindings = defaultdict[bytes, list[int]](list)
+        self.absent_us: set[int] = set()
+
+    async def read(self, times_us: Collection[int]) -> None:
+        """Reads the hours."""
+        self.absent_us = set(times_us)
+        for period in _periods(times_us):
+            async for page in self._pages.read(*period, "samples"):
+                for time_us, value, binding, *_ in page.samples:
+                    self._samples[hour_of(time_us)].times_us.append(time_us)
+                    self._samples[hour_of(time_us)].values.append(value)
+                    if time_us in times_us:
+                        self.absent_us.discard(time_us)
+                        self._bindings[sample_bytes(time_us, value)].append(binding)
+                for each in page.corrections:
+                    self._corrections[hour_of(each.changes[0].time_us)].append(each)
+
+    def hour(self, from_us: int) -> Hour:
+        """Returns an hour, or raises if a gap may hide one of the samples."""
+        for gap in self._pages.gaps:
+            if gap.kind in _CODES and any(gap.from_us <= it < gap.to_us for it in self.absent_us):
+                raise LedgerError(_CODES[gap.kind], f"{self._name}: {gap}".removesuffix("."))
+        totals = Totals(from_us, from_us + HOUR_US)
+        return Hour(totals, self._samples[from_us], self._corrections[from_us], {})
+
+    def take_slot(self, change: SampleChange) -> int:
+        """Returns the binding of the first sample that fits a change and that none has taken."""
+        binding = self._bindings[sample_bytes(change.time_us, change.old)].pop(0)
+        return KeyParts(0, self._pages.record.number, binding).key
+
+    async def check(
+        self, changes: Sequence[SampleChange], receipts: Iterable[TransactionReceipt]
+    ) -> None:
+        """Raises HOUR_CHANGED unless each change of these transactions has met its sample."""
+        ids, lost = {it.transaction_id for it in receipts}, Counter(it.time_us for it in changes)
+        try:
+            for period in _periods(lost):
+                async for page in self._pages.read(*period, "totals"):
+                    own = (it for it in page.corrections if it.origin.transaction_id in ids)
+                    lost -= Counter(change.time_us for it in own for change in it.changes)
+        except LedgerError as error:
+            detail = f"{error.detail}; the correction was sent, so list the corrections to see it"
+            raise LedgerError(error.code, detail) from error
+        if lost:
+            detail = (
+                f"somebody else changed {self._name} at {Timestamp(min(lost)).isoformat()} first;"
+                f" {lost.total():,} of {len(changes):,} changes had no effect"
+            )
+            raise LedgerError(Code.HOUR_CHANGED, detail)
+
+
+def _periods(times_us: Iterable[int]) -> list[tuple[int, int]]:
+    """Returns the hours of some times, with neighbours joined."""
+    hours = enumerate(sorted({each // HOUR_US for each in times_us}))
+    runs = ([hour for _, hour in run] for _, run in groupby(hours, lambda it: it[1] - it[0]))
+    return [(each[0] * HOUR_US, (each[-1] + 1) * HOUR_US) for each in runs]

@@ -1,0 +1,54 @@
+"""Writes the private samples of a twin that this identity may read, and counts what it lacks."""
+
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
+from typing import Final
+
+from twinledger.client.exporting.spool import SpooledTwin
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages
+from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.exchange.archive.manifest import Omission
+from twinledger.exchange.writers.writer import HourOfSamples, Writer
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.series.several import SERIES_MAX, SeveralSeries
+
+_OMISSIONS: Final = {
+    GapKind.PRIVATE: Omission.OTHERS_SAMPLES,
+    GapKind.ERASED: Omission.ERASED_SAMPLES,
+    GapKind.EXPIRED: Omission.ERASED_SAMPLES,
+}
+
+
+async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: Writer) -> None:
+    """Reads at the export's height for as long as nodes keep it, and then at the newest."""
+    records, omissions = sorted(entry.private, key=lambda each: each.number), set[Omission]()
+    to_us = hour_of(writer.source.block_time_us) + 2 * HOUR_US
+    for start in range(0, len(records), SERIES_MAX):
+        first, *others = records[start : start + SERIES_MAX]
+        pages = SeriesPages(calls, entry.twin.id, first, writer.source.height)
+        while pages.reached_us < to_us:
+            try:
+                async for page in pages.read_with(others, pages.reached_us, to_us):
+                    if hours := [*_hours(entry.twin.id, page)]:
+                        writer.write_samples(hours, is_private=True)
+                    changes = sum(len(each.corrections) for _, each in page.hours)
+                    writer.left_out[Omission.CORRECTED_VALUES] += changes
+            except LedgerError as error:
+                if error.code is not Code.PRUNED or pages.height is None:
+                    raise
+                pages.height = None
+                omissions.add(Omission.LATER_SAMPLES)
+        omissions.update(_OMISSIONS.get(it.kind, Omission.FAULTY_SAMPLES) for it in pages.gaps)
+    writer.left_out.update(omissions)
+
+
+def _hours(twin_id: str, page: SeveralSeries) -> Iterator[HourOfSamples]:
+    filled = (each for each in page.hours if each[1].values)
+    for (name, _), alike in groupby(filled, lambda it: (it[0], hour_of(it[1].times_us[0]))):
+        pairs = (pair for _, it in alike for pair in zip(it.times_us, it.values, strict=True))
+        times_us, values = zip(*sorted(pairs, key=itemgetter(0)), strict=True)
+        yield HourOfSamples(twin_id, name, times_us, values)

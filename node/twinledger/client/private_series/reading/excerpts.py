@@ -1,0 +1,76 @@
+"""Checks the excerpts of single segments: that they are the ledger's, and whose leaves they are."""
+
+from dataclasses import replace
+from typing import Final, NamedTuple, cast
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import page_request, require
+from twinledger.client.proofs import Question
+from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import DAY_US
+from twinledger.proofs.bundle import decode_claim
+from twinledger.proofs.checking.reads import checked_values
+from twinledger.proofs.claims import StateClaim
+from twinledger.proofs.series.excerpts import evident_refusal
+from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.proofs.series.scope import Scope
+from twinledger.segments.leaves import Leaf
+from twinledger.twins.private.bindings import PrivateSeries, twin_number_key
+from twinledger.twins.private.days import SegmentEntry
+from twinledger.twins.private.keys import ALL_HOURS, split_key
+from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.v1.segment_service_pb2 import Omitted
+
+_KINDS: Final = {Code.CONTENT_UNAVAILABLE: GapKind.MISSING, Code.SERIES_ERASED: GapKind.EXPIRED}
+_ALWAYS: Final = Scope(0, CALENDAR_END_US - DAY_US, "totals")
+
+
+class Segment(NamedTuple):
+    """A committed segment. Its number in its day is not known."""
+
+    collection: str
+    day: int
+    entry: SegmentEntry
+
+    @classmethod
+    def of(cls, notice: TwinUpdate) -> "Segment":
+        """Returns the segment of a watch's notice."""
+        it = notice.operation.commit_segment
+        entry = SegmentEntry(0, it.root, it.hours, notice.origin, it.file, it.corrects)
+        return cls(it.collection, it.day, entry)
+
+    def check(self, leaf: Leaf, record: PrivateSeries) -> None:
+        """Raises unless a leaf of a twin is of this series, and of a valid form and period."""
+        parts = split_key(leaf.key)
+        binding = record.bindings[parts.binding]
+        is_own = parts.series == record.number and binding.collection == self.collection
+        require(is_own, "it shows the samples of another series")
+        require(not evident_refusal(leaf, self.day, self.entry, binding), "it shows a refused leaf")
+
+
+def gap_of(it: Omitted) -> Gap:
+    """Converts a node's word that something does not count."""
+    require(0 < it.hours <= ALL_HOURS and it.day * DAY_US < _ALWAYS.to_us, "a gap is malformed")
+    kind = _KINDS.get(Code(it.code), GapKind.REFUSED)
+    gap = Gap.of_hours(kind, it.day, it.hours, it.author)
+    return replace(gap, code=it.code if kind is GapKind.REFUSED else "", is_makers_word=True)
+
+
+async def check_number(
+    calls: HolderCalls, node: RemoteNode, seconds: float, name: tuple[str, str], number: int
+) -> None:
+    """Has a holder prove the number of a twin, which is named with one of its readable series."""
+    if not isinstance(calls.reads, VerifiedReads):
+        return
+    question = Question("series", {"twin_id": name[0], "series": name[1], **_ALWAYS._asdict()})
+    request, head = await page_request(calls, question)
+    request.page.only_number = True
+    response = await node.ledger.Prove(request, timeout=seconds)
+    claim = cast("StateClaim", decode_claim(response.claim))
+    values = [(each.key, each.value) for each in claim.values]
+    is_own = values == [(twin_number_key(number), encode(name[0]))]
+    require(is_own and head and checked_values(claim, head), "it shows another twin's samples")

@@ -1,0 +1,176 @@
+"""Reads the latest sample of each private series of a twin.
+
+A holder names it. That it was recorded for the series is proven; that it counts, and that none is
+later, is the holder's word. A sealed or corrected hour is read as a whole, and so is the past.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from operator import itemgetter
+from typing import Any
+
+from twinledger.client import proofs
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.private_series.reading.answers import warn_of_gaps
+from twinledger.client.private_series.reading.excerpts import Segment, check_number, gap_of
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages, require
+from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.proven_records import transactions_of
+from twinledger.client.reading.verified_reads import Reads, VerifiedReads
+from twinledger.client.records.twins import LatestSample, Twin, TwinUpdate
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.proofs.series.gaps import GapKind, merged
+from twinledger.segments.tree import Excerpt
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.collections import first_kept_day
+from twinledger.twins.private.days import SegmentEntry
+from twinledger.twins.private.keys import split_key
+from twinledger.v1 import segment_service_pb2 as pb
+
+_SECONDS = 8.0
+"""A holder that is down must not keep anybody long from the public part of a twin."""
+_Hints = dict[str, tuple[pb.LatestOfSeries, LatestSample | None]]
+
+
+async def with_latest(
+    session: Session, reads: Reads, twin: Twin, seconds: float | None, *, is_past: bool
+) -> Twin:
+    """Returns a twin with its `private_latest`. A failure is returned with its series."""
+    calls = HolderCalls(session, reads, min(session.seconds(seconds), _SECONDS))
+    reading, hints = _Reading(calls, twin, is_past), _Hints()
+    member = session.identity.member if session.identity else ""
+    held = [it.latest for it in twin.private_series if it.latest.is_held_by(member)]
+    try:
+        if held:
+            hints = await calls.best({it for each in held for it in each.readers}, reading.hints)
+    except LedgerError as error:
+        return without_latest(twin, error)
+    samples = [await reading.latest(each, hints) for each in twin.private_series]
+    if doubtful := [each.name for each in samples if each.gaps]:
+        gaps = merged(gap for each in samples for gap in each.gaps)
+        warn_of_gaps(twin.id, some(doubtful), gaps, may_raise=False)
+    return _with(twin, samples)
+
+
+def without_latest(twin: Twin, error: LedgerError) -> Twin:
+    """Returns a twin whose private series all have this reason instead of a value."""
+    return _with(twin, [LatestSample(each.name, error=error) for each in twin.private_series])
+
+
+def _with(twin: Twin, samples: list[LatestSample]) -> Twin:
+    private = {each.name for each in samples}
+    public = tuple([each for each in twin.series if each.name not in private])
+    return replace(twin, series=public, private_latest=tuple(samples))
+
+
+def _last(name: str, samples: Iterable[tuple[Any, ...]]) -> LatestSample:
+    time_us, value, *_ = max(reversed([*samples]), key=itemgetter(0), default=(None, None))
+    return LatestSample(name, time_us, value)
+
+
+@dataclass(slots=True)
+class _Reading:
+    calls: HolderCalls
+    twin: Twin
+    is_past: bool
+    _number: int = field(default=0, init=False)
+
+    async def hints(self, node: RemoteNode, seconds: float) -> tuple[_Hints, int]:
+        """Returns a holder's answer with the samples that it proves, and how much it lacks."""
+        height = max(self.twin.height, self.calls.session.seen.height)
+        request = pb.FindLatestRequest(twin_id=self.twin.id, min_height=height)
+        response = await node.segments.FindLatest(request, timeout=seconds)
+        records, samples = {it.number: it for it in self.twin.private_series}, {}
+        for each in () if self.is_past else response.segments[: len(records)]:
+            segment = Segment(each.collection, each.day, SegmentEntry.decode(0, each.entry))
+            if not await self._is_committed(segment, seconds):
+                continue
+            for key, leaf in Excerpt(segment.entry.root, each.excerpt).leaves.items():
+                number, series, binding, _ = split_key(key)
+                if (record := records.get(series)) and binding < len(record.bindings):
+                    if number != self._number:
+                        name = self.twin.id, record.name
+                        await check_number(self.calls, node, seconds, name, number)
+                        self._number = number
+                    segment.check(leaf, record)
+                    pairs = zip(leaf.times_us, leaf.values, strict=True)
+                    samples[record.name] = _last(record.name, pairs)
+        gaps = [gap_of(it) for each in response.series for it in each.omitted]
+        hints = {it.series: (it, samples.get(it.series)) for it in response.series}
+        lacking = sum(each.kind is GapKind.MISSING for each in gaps)
+        if not self.calls.is_own(node):  # it may hold less than the caller may read
+            lacking += 2 * (len(records) - sum(bool(each.bindings) for each in response.series))
+        return hints, lacking
+
+    async def _is_committed(self, segment: Segment, seconds: float) -> bool:
+        """Returns False if that cannot be proven, and raises if it is wrong."""
+        reads, origin = self.calls.reads, segment.entry.origin
+        if not isinstance(reads, VerifiedReads):
+            return True
+        if reads.uncertified_height and origin.height > reads.light.certified_height:
+            return False
+        with suppress_codes(Code.PRUNED):
+            question = proofs.block_transactions(origin.height, [origin.index])
+            answer = await reads.light.ask(
+                question, seconds, min_height=origin.height, at_head=False
+            )
+            if proven := transactions_of(answer.claim).get(origin.transaction_id):
+                notices = map(TwinUpdate.from_message, proven.notices(origin.index))
+                require(segment in map(Segment.of, notices), "the ledger has no such segment")
+                return True
+        return False
+
+    async def latest(self, record: PrivateSeries, hints: _Hints) -> LatestSample:
+        """Returns a series' latest sample, private or public, or the reason why it is unknown."""
+        hint, sample = hints.get(record.name, (pb.LatestOfSeries(), None))
+        try:
+            self._require_readable(record, hint, record.latest.from_us, is_public=False)
+            if sample is None:
+                sample = await self._from_claims(record, hint.before_us)
+            time_us, is_public = -1 if sample.time_us is None else sample.time_us, False
+            for it in self.twin.series:
+                if it.name == record.name and it.latest_us > time_us:
+                    sample = replace(sample, time_us=it.latest_us, value=it.value)
+                    time_us, is_public = it.latest_us, True
+            self._require_readable(record, hint, time_us, is_public=is_public or time_us < 0)
+        except LedgerError as error:
+            return LatestSample(record.name, error=error)
+        gaps = [*sample.gaps, *map(gap_of, () if self.is_past else hint.omitted)]
+        return replace(sample, gaps=merged(each for each in gaps if each.to_us > time_us))
+
+    def _require_readable(
+        self, record: PrivateSeries, hint: pb.LatestOfSeries, time_us: int, *, is_public: bool
+    ) -> None:
+        """Raises if a period that cannot be read may have a later sample."""
+        name, now_us = f"{record.name} of {self.twin.id}", self.calls.session.time.now_us
+        for number, it in reversed([*enumerate(record.bindings)]):
+            if it.to_us <= time_us and it is not record.latest:
+                continue
+            is_later = is_public or it.from_us > time_us
+            has_expired = 0 <= time_us < first_kept_day(it.keep_days, now_us) * DAY_US
+            if not it.erased and number not in hint.bindings:
+                raise LedgerError(Code.SERIES_IS_PRIVATE, name)
+            if (it.erased and it is record.latest) or (is_later and (it.erased or has_expired)):
+                raise LedgerError(Code.SERIES_ERASED, name)
+
+    async def _from_claims(self, record: PrivateSeries, to_us: int) -> LatestSample:
+        """Reads backwards from the end of an hour, in growing steps."""
+        height = self.twin.height if self.is_past else None
+        pages, length_us = SeriesPages(self.calls, self.twin.id, record, height), HOUR_US
+        sample = LatestSample(record.name)
+        while to_us > 0 and sample.time_us is None:
+            from_us = max(to_us - length_us, 0)
+            if length_us == HOUR_US:
+                async for page in pages.read(from_us, to_us, "samples"):
+                    sample = _last(record.name, page.samples)
+            else:
+                hours = pages.read(from_us, to_us, "hours")
+                if ends_us := [it.to_us async for page in hours for it in page.hours if it.count]:
+                    to_us, length_us = ends_us[-1], HOUR_US
+                    continue
+            to_us, length_us = from_us, length_us * 8
+        gaps = (it for it in pages.gaps if it.kind not in (GapKind.PRIVATE, GapKind.ERASED))
+        return replace(sample, gaps=tuple(gaps))

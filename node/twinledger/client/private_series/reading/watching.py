@@ -1,0 +1,162 @@
+"""Turns a watch's notices of segments into updates with samples.
+
+Any node may send the notices. The samples come from a holder, and are checked against the root in
+the notice, so the watch keeps its order and its cursors whichever nodes fail.
+"""
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.private_series.reading.answers import warn_of_gaps
+from twinledger.client.private_series.reading.excerpts import Segment, check_number, gap_of
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages, require
+from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.samples import Samples, batch_message, cut_into_batches
+from twinledger.proofs.series.gaps import Gap, GapKind, merged
+from twinledger.segments.tree import Excerpt
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.collections import EVERY_MEMBER
+from twinledger.twins.private.keys import HOURS, key_range, slot_of, split_key
+from twinledger.twins.series.corrections import Correction
+from twinledger.v1 import segment_service_pb2 as pb
+
+_KNOWN_SERIES_MAX: Final = 200_000
+
+
+@dataclass(slots=True)
+class _Arrived:
+    """What one segment has for one twin, by series."""
+
+    samples: defaultdict[str, Samples] = field(default_factory=lambda: defaultdict(Samples))
+    corrections: dict[str, list[Correction]] = field(default_factory=dict)
+    gaps: defaultdict[str, list[Gap]] = field(default_factory=lambda: defaultdict(list))
+
+    def updates(self, notice: TwinUpdate, twin_id: str) -> Iterator[TwinUpdate]:
+        record = Operation()
+        record.record.twin_id = twin_id
+        for name, samples in self.samples.items():
+            record.record.batches.extend(
+                batch_message(name, it) for it in cut_into_batches(samples)
+            )
+        gaps = {name: merged(each) for name, each in self.gaps.items() if each}
+        if gaps:
+            every = merged(gap for each in gaps.values() for gap in each)
+            warn_of_gaps(twin_id, some(gaps), every, may_raise=False)
+        if record.record.batches or gaps:
+            yield replace(notice, twin_id=twin_id, operation=record, _gaps=gaps)
+        for name, corrections in self.corrections.items():
+            for it in corrections:
+                operation = operations.correct_samples(twin_id, name, it.changes, it.reason)
+                yield replace(notice, twin_id=twin_id, operation=operation, _gaps={})
+
+
+class SegmentWatch:
+    """The private part of one watch."""
+
+    def __init__(
+        self, session: Session, reads: Reads, twin_ids: Sequence[str], prefix: str
+    ) -> None:
+        self._calls, self._twin_ids, self._prefix = HolderCalls(session, reads), twin_ids, prefix
+        self._numbers: dict[str, int] = {}
+        self._records: dict[tuple[str, str], PrivateSeries] = {}
+        self._last = (0, 0, 0)
+
+    async def updates(self, notice: TwinUpdate) -> AsyncIterator[TwinUpdate]:
+        """Yields the updates of a segment, all with the notice's cursor."""
+        origin = notice.origin
+        position = origin.height, origin.index, notice.operation_index
+        if position <= self._last:  # no version would show that a node has repeated it
+            return
+        self._last = position
+        self._calls.session.seen.prove(origin.height)
+        request = pb.ReadExcerptRequest(
+            segment=notice.operation.commit_segment,
+            height=origin.height,
+            index=origin.index,
+            twin_ids=self._twin_ids,
+            prefix=self._prefix,
+        )
+        while True:
+            read = partial(self._read, Segment.of(notice), request)
+            twins, request.first_twin = await self._calls.best([EVERY_MEMBER], read)
+            for twin_id, arrived in twins.items():
+                for update in arrived.updates(notice, twin_id):
+                    yield update
+            if not request.first_twin:
+                return
+
+    async def _read(
+        self,
+        segment: Segment,
+        request: pb.ReadExcerptRequest,
+        node: RemoteNode,
+        seconds: float,
+    ) -> tuple[tuple[dict[str, _Arrived], int], int]:
+        response = await node.segments.ReadExcerpt(request, timeout=seconds)
+        last = split_key(key_range(segment.entry.root)[1]).twin
+        numbers = range(request.first_twin, response.next_twin or last + 1)
+        require(numbers and numbers.stop <= last + 1, "its pages never end")
+        leaves = Excerpt(segment.entry.root, response.excerpt).leaves if response.excerpt else {}
+        by_slot, twins = defaultdict[int, list[int]](list), defaultdict[str, _Arrived](_Arrived)
+        for key in sorted(set(response.counted)):
+            by_slot[slot_of(key)].append(key)
+        for slot, it in {each.slot: each for each in response.series}.items():
+            require(split_key(slot).twin in numbers, "it repeats a twin")
+            record, arrived = await self._record(it, node, seconds), twins[it.twin_id]
+            arrived.gaps[it.series] += map(gap_of, it.omitted)
+            if response.sealed_number or (segment.entry.corrects and by_slot[slot]):
+                pages = SeriesPages(self._calls, it.twin_id, record)
+                await _add_from_claim(arrived, pages, segment, slot, response.sealed_number)
+                continue
+            for leaf in map(leaves.__getitem__, by_slot[slot]):
+                segment.check(leaf, record)
+                arrived.samples[it.series].times_us += leaf.times_us
+                arrived.samples[it.series].values += leaf.values
+        gaps = [gap for it in twins.values() for each in it.gaps.values() for gap in each]
+        return (twins, response.next_twin), sum(it.kind is GapKind.MISSING for it in gaps)
+
+    async def _record(
+        self, it: pb.WatchedSeries, node: RemoteNode, seconds: float
+    ) -> PrivateSeries:
+        """Returns the record of a series, once it is proven that the slot is its own."""
+        name, parts = (it.twin_id, it.series), split_key(it.slot)
+        is_watched = it.twin_id in self._twin_ids or it.twin_id.startswith(self._prefix or "\0")
+        require(is_watched or not (self._twin_ids or self._prefix), "a twin is not watched")
+        if name not in self._records or parts.binding >= len(self._records[name].bindings):
+            if len(self._records) > _KNOWN_SERIES_MAX:
+                self._records, self._numbers = {}, {}
+            twin = await self._calls.reads.complete_twin(it.twin_id, seconds)
+            self._records |= {(twin.id, each.name): each for each in twin.private_series}
+        if self._numbers.get(it.twin_id) != parts.twin:
+            await check_number(self._calls, node, seconds, name, parts.twin)
+            self._numbers[it.twin_id] = parts.twin
+        return self._records[name]
+
+
+async def _add_from_claim(
+    arrived: _Arrived, pages: SeriesPages, segment: Segment, slot: int, number: int
+) -> None:
+    """Reads the segment's hours. Only they show a sealed segment, or whether a correction won."""
+    (_, day, entry), name = segment, pages.record.name
+    period, samples = Gap.of_hours(GapKind.MISSING, day, entry.hours), arrived.samples[name]
+    arrived.corrections[name] = []
+    async for page in pages.read(period.from_us, period.to_us, "samples"):
+        arrived.corrections[name] += [it for it in page.corrections if it.origin == entry.origin]
+        leaves = page.leaves.get(day, {})
+        for leaf in (it for hour in range(HOURS) for it in leaves.get(slot | hour, ())):
+            own = [at for at, each in enumerate(leaf.segments) if each == number]
+            samples.times_us += [leaf.times_us[each] for each in own]
+            samples.values += [leaf.values[each] for each in own]
+    if not (samples or arrived.corrections[name]):
+        lost = (it for it in pages.gaps if it.kind in (GapKind.MISSING, GapKind.REFUSED))
+        arrived.gaps[name] += [it for it in lost if it.author in ("", entry.origin.authors[0])]

@@ -1,0 +1,66 @@
+"""The samples of several series of one twin in one claim, so that each page is opened once.
+
+It is the claim of a series with more leaves of the twin. Only clients read it: it is in no bundle,
+and its gaps do not say which series they concern.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.canonical import decode
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.proofs.checking.reads import checked_part
+from twinledger.proofs.claims import PartProof, SeriesClaim
+from twinledger.proofs.series.checking import Records, _contents, _disclosed_spans
+from twinledger.proofs.series.gaps import Gap, merged
+from twinledger.proofs.series.scope import Scope, Span
+from twinledger.segments.leaves import Leaf
+from twinledger.segments.merging import CorrectedHour, corrected
+from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.keys import BINDING_SHIFT, PART_MASK, KeyParts, slot_of, split_key
+
+SERIES_MAX: Final = 32
+
+
+class SeveralSeries(NamedTuple):
+    """A claim's hours, each with its series' name and ordered by time, and what they lack."""
+
+    hours: list[tuple[str, CorrectedHour]]
+    gaps: tuple[Gap, ...]
+
+
+def records_in(twin: PartProof) -> list[PrivateSeries]:
+    """Returns the series of a claim, ordered by their numbers."""
+    leaves: dict[bytes, Any] = {it.leaf.key: decode(it.leaf.record) for it in twin.leaves}
+    records = [PrivateSeries.read(twin.id, key.decode(), it) for key, it in leaves.items()]
+    return sorted(records, key=lambda each: each.number)
+
+
+def spans_of(scope: Scope, records: Iterable[PrivateSeries], twin_number: int) -> Iterator[Span]:
+    """Yields the spans of several series. Their numbers have 256 times the series' added."""
+    for record in records:
+        for it in scope.spans(record, twin_number):
+            yield it._replace(number=KeyParts(0, record.number, it.number).key >> BINDING_SHIFT)
+
+
+def read_several(claim: SeriesClaim, head: Checkpoint | None) -> SeveralSeries:
+    """Checks such a claim as `read_series` does."""
+    twin, scope = claim.state.twin, Scope(claim.from_us, claim.to_us, "samples")
+    scope.check()
+    state = Records(replace(claim.state, twin=replace(twin, leaves=twin.leaves[:1])), head)
+    checked_part(state.header, twin)
+    records, gaps = {each.number: each for each in records_in(twin)}, list[Gap]()
+    spans = _disclosed_spans(claim, spans_of(scope, records.values(), claim.state.number), gaps)
+    groups = {
+        it.slot: (records[split_key(it.slot).series].name, it.binding.from_us) for it in spans
+    }
+    leaves = defaultdict[tuple[int, int, str, int], list[Leaf]](list)
+    for content in _contents(claim, state, scope, spans, gaps):
+        gaps += content.gaps
+        for key in sorted(content.leaves):
+            leaves[content.day, key & PART_MASK, *groups[slot_of(key)]] += content.leaves[key]
+    return SeveralSeries([(it[2], corrected(leaves[it])) for it in sorted(leaves)], merged(gaps))

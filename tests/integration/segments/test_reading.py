@@ -1,0 +1,378 @@
+"""Private series as their readers see them through nodes. `port` reads none."""
+
+import json
+from contextlib import closing
+from dataclasses import replace
+from datetime import timedelta
+from hashlib import sha256
+from itertools import islice
+
+import pytest
+
+from tests.integration.segments.holding import READERS, Ward
+from tests.support.cli.user import User
+from twinledger.client import (
+    Cursor,
+    LedgerError,
+    LedgerWarning,
+    ModelHash,
+    Permission,
+    Role,
+    connect_sync,
+    operations,
+)
+from twinledger.client.private_series import corrections
+from twinledger.exchange.archive.reading import read_archive
+from twinledger.exchange.records import SampleRun
+from twinledger.exchange.tables.exported import read_exported
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.node.segments.reading import excerpts, latest, pages
+from twinledger.node.segments.reading.source import ReadableFiles
+from twinledger.node.services import proving, segment_service
+from twinledger.proofs.bundle import decode_claim, encode_claim
+from twinledger.queries.updates import WHOLE_BLOCK
+from twinledger.segments.files import pack
+from twinledger.segments.leaves import Leaf
+from twinledger.testing import TestLedger
+
+
+@pytest.fixture(scope="module")
+def ledger():
+    with TestLedger(["clinic", "insurer", "port"], protocol=3) as started:
+        started.admit("insurer/clerk")
+        started.admit("clinic/band", Role.DEVICE)
+        yield started
+
+
+@pytest.fixture(scope="module")
+def plain(ledger):
+    access = {"profile": ledger._profile, "identity": ledger.identity("insurer")}
+    with connect_sync("port-1", verify=False, **access) as client:
+        yield client
+
+
+@pytest.fixture
+def reader(ledger):
+    return ledger.client("insurer")
+
+
+class Beds(Ward):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.pulse, self.at = (self.twins[0], "pulse"), self.day.day * DAY_US
+        self.period = self.at, self.at + DAY_US
+        self.start = Cursor(self.ledger._nodes.height, WHOLE_BLOCK)
+
+    def add(self, *samples, twin=0):
+        """Records pairs of an hour and a value."""
+        pairs = [(self.at + int(hour * HOUR_US), value) for hour, value in samples]
+        return self.client.twins.record(self.twins[twin], {"pulse": pairs})[-1]
+
+    def watched(self, client, count, *twins, **options):
+        with closing(client.watch(*twins, **{"after": self.start} | options)) as updates:
+            return [*islice((it for it in updates if it.is_private), count)]
+
+
+@pytest.fixture
+def ward(ledger):
+    return Beds(ledger)
+
+
+def refused(code):
+    return pytest.raises(LedgerError, match=code)
+
+
+def with_gaps():
+    return pytest.warns(LedgerWarning, match="dated from")
+
+
+def causes(gaps):
+    return {(it.kind, it.author, it.code) for it in gaps}
+
+
+def test_verified_and_plain_readers_get_samples_totals_and_the_latest_value(ward, reader, plain):
+    height = ward.add((1, 60), (2.5, 70)).height
+    ward.add((2.75, 80))
+    ward.add((2.25, 50))
+    for twins in (reader.twins, plain.twins):
+        assert twins.samples(*ward.pulse).values == [60, 70, 80, 50]
+        assert twins.samples(*ward.pulse, ward.at + 5 * HOUR_US // 2).values == [70, 80]
+        totals = twins.totals(*ward.pulse, *ward.period)
+        assert (totals.count, totals.min, totals.sum, totals.gaps) == (4, 50, 260, ())
+        assert [it.count for it in twins.hourly_totals(*ward.pulse, *ward.period)][:3] == [0, 1, 3]
+        assert [*twins.calendar_totals(*ward.pulse, *ward.period, tz="UTC")] == [totals]
+        assert [it.latest for it in twins.list(prefix=ward.twins[0][:-1])] == [
+            {"pulse": 80},
+            {},
+            {},
+        ]
+        assert twins.get(ward.twins[0], at=height).latest == {"pulse": 70}
+    assert reader.twins.get(ward.twins[0], device_time=True).private_latest[0].error
+
+
+def test_readers_get_the_public_past_too_and_others_never_take_it_for_all(ward, ledger, reader):
+    twin, others = ward.twins[0], ledger.client("port").twins
+    ward.client.twins.record(twin, {"heat": [(ward.at, 36)]})
+    ward.client.submit(operations.bind_series(twin, ["heat"], READERS))
+    assert reader.twins.get(twin).latest == {"heat": 36}
+    ward.client.twins.record(twin, {"heat": [(ward.at + 1, 39)]})
+    assert reader.twins.totals(twin, "heat", *ward.period).sum == 75
+    with refused("with --public"):
+        ward.client.twins.correct(twin, "heat", ward.at, 37, reason="slip")
+    ward.client.twins.correct(twin, "heat", ward.at, 37, reason="slip", public=True)
+    assert reader.twins.samples(twin, "heat").values == [37, 39]
+    with with_gaps():
+        totals = others.totals(twin, "heat", *ward.period)
+    assert (totals.sum, causes(totals.gaps)) == (37, {("private", "", "")})
+    assert (others.get(twin).latest, others.get(twin).series) == ({}, ())
+    for read in (others.samples, others.totals, others.hourly_totals, others.corrections):
+        with refused("SERIES_IS_PRIVATE"):
+            next(read(*ward.pulse, *ward.period))
+
+
+def test_the_access_rules_apply_to_a_reader(ward, ledger):
+    clerk, grant = ledger.client("insurer/clerk"), ward.client.access.grant
+    grant(ward.twins[0], "member:insurer", [Permission.READ], path="reported")
+    grant(ward.twins[1], "member:insurer", [Permission.READ])
+    ward.write(10)
+    with refused("ACCESS_DENIED"):
+        clerk.twins.samples(*ward.pulse)
+    assert [clerk.twins.get(it).latest for it in ward.twins[:2]] == [{}, {"pulse": 11}]
+    assert clerk.twins.samples(ward.twins[1], "pulse").values == [11]
+    assert ward.watched(clerk, 1)[0].samples["pulse"].values == [11]
+
+
+def test_nothing_unshared_or_erased_is_served_at_any_height_from_an_old_file(
+    ward, reader, monkeypatch
+):
+    ward.write(10)
+    height, raw = ward.ledger._nodes.height, ward.read(entry := ward.entries()[0])
+    monkeypatch.setattr(ReadableFiles, "open", lambda *_: pages.SegmentFile.of(raw, entry.root))
+    ward.client.submit(
+        operations.unshare_series(ward.twins[0], ["pulse"], ["member:insurer"]),
+        operations.erase_series(ward.twins[1], ["pulse"]),
+    )
+    for twin, code in zip(ward.twins, ("SERIES_IS_PRIVATE", "SERIES_ERASED"), strict=False):
+        with refused(code):
+            reader.twins.samples(twin, "pulse")
+        assert reader.twins.get(twin).private_latest[0].error.code.value == code
+        assert not reader.twins.get(twin, at=height).latest
+    assert ward.watched(reader, 1)[0].samples["pulse"].values == [12]
+
+
+def test_a_period_is_read_in_pages_and_a_dense_hour_in_pieces(ward, reader, monkeypatch):
+    ward.write(10)
+    ward.seal(10)
+    ward.answer()
+    ward.review("insurer")
+    for hour, value in ((0.1, 1), (0.2, 2), (5, 3), (-30, 4)):
+        ward.add((hour, value))
+    ward.client.twins.correct(*ward.pulse, ward.at, 20, reason="slip")
+    monkeypatch.setattr(pages, "PAGE_COST", 1)
+    monkeypatch.setattr(latest, "PAGES_A_CALL", 0)
+    assert reader.twins.samples(*ward.pulse).values == [4, 20, 1, 2, 3]
+    assert reader.twins.totals(*ward.pulse, *ward.period).sum == 26
+    assert reader.twins.get(ward.twins[1]).latest == {"pulse": 11}
+    assert ward.watched(reader, 1, ward.twins[0])[0].samples["pulse"].values == [10]
+
+
+def test_a_watch_resumes_after_its_cursor(ward, reader, plain, monkeypatch):
+    monkeypatch.setattr(excerpts, "SLOTS_A_CALL", 1)
+    ward.write(10)
+    ward.add((1, 5), twin=2)
+    ward.add((1, 777))
+    for client in (reader, plain):
+        first = ward.watched(client, 2, *ward.twins[:2])
+        (last,) = ward.watched(client, 1, *ward.twins[:2], after=first[-1].cursor)
+        assert [it.samples["pulse"].values for it in (*first, last)] == [[10], [11], [777]]
+        assert first[0].cursor < first[1].cursor
+    assert "batches" not in repr(last)
+    with closing(reader.watch(ward.twins[0], after=first[-1].cursor)) as updates:
+        next(updates)
+        ward.client.twins.withdraw(*ward.pulse, ward.at, reason="loose")
+        assert next(updates).corrected["pulse"][0].old == 10
+
+
+def test_a_correction_follows_an_unsharing_and_a_lost_race_is_reported(ward, monkeypatch):
+    twins, send = ward.client.twins, corrections.send_corrections
+    ward.add((0, 60), (9, 70))
+    ward.client.submit(operations.unshare_series(ward.twins[0], ["pulse"], ["member:insurer"]))
+    twins.withdraw(*ward.pulse, ward.at + 9 * HOUR_US, reason="loose")
+    assert not twins.correct(*ward.pulse, ward.at, 1, reason="slip", dry_run=True).receipts
+    with refused("SAMPLE_NOT_FOUND"):
+        twins.correct(*ward.pulse, ward.at + 1, 61, reason="slip")
+
+    async def second(*arguments, **options):
+        await send(*arguments, **options)
+        return await send(*arguments, **options)
+
+    monkeypatch.setattr(corrections, "send_corrections", second)
+    with refused("HOUR_CHANGED"):
+        twins.correct(*ward.pulse, ward.at, 61, reason="slip")
+    assert twins.get(ward.twins[0]).latest == {"pulse": 61}
+    assert [it.reason for it in twins.corrections(*ward.pulse)] == ["slip", "loose"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "kind", "code"),
+    [
+        ("page", "refused", "BAD_SEGMENT"),
+        ("hour", "refused", "BAD_SEGMENT"),
+        ("right", "refused", "ACCESS_DENIED"),
+        ("bytes", "missing", ""),
+    ],
+)
+def test_a_bad_segment_is_a_gap_with_its_author(ward, ledger, reader, fault, kind, code):
+    ward.client.access.revoke(ward.twins[1], "identity:clinic/band", [Permission.WRITE])
+    ward.write(10)
+    leaves, twin = ward.leaves(20), ward.twins[1]
+    if fault == "hour":
+        leaves[1] = Leaf(ward.slots[1], [ward.at + HOUR_US], [21])
+    packed, raw = pack(leaves)
+    raw = bytes(9) + raw[9:] if fault == "page" else raw
+    stated = packed._asdict() | {"file": sha256(raw).digest(), "as_of": ledger._nodes.height}
+    operation = operations.commit_segment(*ward.day, **stated)
+    if fault != "bytes":
+        ward.stage(operation, raw, "clinic/band")
+    ledger.client("clinic/band").submit(operation)
+    with with_gaps():
+        samples, totals = (
+            it(twin, "pulse", *ward.period) for it in (reader.twins.samples, reader.twins.totals)
+        )
+        last, update = reader.twins.get(twin).private_latest[0], ward.watched(reader, 2, twin)[1]
+    assert (samples.values, totals.sum, last.value, update.samples) == ([11], 11, 11, {})
+    for gaps in (samples.gaps, totals.gaps, last.gaps, update.gaps["pulse"]):
+        assert causes(gaps) == {(kind, "clinic/band", code)}
+    if fault in ("hour", "right"):
+        assert reader.twins.samples(*ward.pulse).values == [10, 20]
+
+
+def test_a_false_seal_is_not_used_by_the_member_that_disputes_it(ward, reader):
+    ward.write(10)
+    ward.seal(90)
+    ward.answer(confirms=False)
+    assert reader.twins.samples(*ward.pulse).values == [10]
+    with with_gaps():
+        gaps = ward.client.twins.samples(*ward.pulse).gaps
+    assert causes(gaps) == {("disputed", "insurer/admin", "")}
+
+
+def test_two_holders_that_each_lack_a_segment_give_a_whole_answer(ward, reader, monkeypatch):
+    ward.write(10)
+    ward.write(20)
+    honest, lacks = ReadableFiles.open, {"clinic": 1, "insurer": 2}
+
+    def lacking(self, *address):
+        return (
+            None
+            if address[2].number == lacks[self.held.holdings.member]
+            else honest(self, *address)
+        )
+
+    monkeypatch.setattr(ReadableFiles, "open", lacking)
+    assert reader.twins.samples(*ward.pulse).values == [10, 20]
+    assert ward.watched(reader, 2, ward.twins[0])[1].samples["pulse"].values == [20]
+
+
+@pytest.mark.parametrize("lie", ["twin", "height", "omission"])
+def test_a_false_page_is_never_taken(ward, reader, monkeypatch, lie):
+    height, liars = ward.add((0, 60)).height, {"insurer"}
+    ward.write(10)
+
+    def lying(permitted, files, request):
+        if files.held.holdings.member not in liars:
+            return pages.series_page(permitted, files, request)
+        other = {"twin": {"twin_id": ward.twins[1]}, "height": {"height": height}}.get(lie, {})
+        request.series.MergeFrom(type(request.series)(**other))
+        response = pages.series_page(permitted, files, request)
+        if not other:
+            claim = decode_claim(response.claim)
+            day = replace(claim.days[0], segments=claim.days[0].segments[:1])
+            response.claim = encode_claim(replace(claim, days=(day,)))
+        return response
+
+    monkeypatch.setattr(proving, "series_page", lying)
+    assert reader.twins.samples(*ward.pulse).values == [60, 10]
+    liars.add("clinic")
+    with refused("ANSWER_UNPROVEN|PROOF_STATE"):
+        reader.twins.samples(*ward.pulse)
+
+
+def test_no_node_passes_off_another_twins_or_an_invented_sample(ward, reader, monkeypatch):
+    ward.write(10)
+
+    def swapped(request, files):
+        request.twin_ids[:] = [ward.twins[1]]
+        response = excerpts.read_excerpt(request, files)
+        response.series[0].twin_id = ward.twins[0]
+        return response
+
+    class Inventing(latest.LatestSearch):
+        def run(self):
+            response, ((root, *_), raw) = super().run(), pack(ward.leaves(90))
+            it, file = response.segments[0], pages.SegmentFile.of(raw, root)
+            it.entry, it.excerpt[:] = root + it.entry[48:], file.excerpt(ward.slots[:1], bool)
+            return response
+
+    monkeypatch.setattr(segment_service, "read_excerpt", swapped)
+    with refused("another twin's"):
+        ward.watched(reader, 1, ward.twins[0])
+    for liar in (Inventing, lambda _, *rest: latest.LatestSearch(ward.twins[1], *rest)):
+        monkeypatch.setattr(segment_service, "LatestSearch", liar)
+        assert "ANSWER_UNPROVEN" in str(reader.twins.get(ward.twins[0]).private_latest[0].error)
+
+
+def test_an_export_marks_private_samples_and_says_what_it_lacks(ward, ledger, reader, tmp_path):
+    twin, options = ward.twins[0], {"prefix": ward.twins[0], "samples": True}
+    ward.client.access.grant(twin, "member:insurer", [Permission.READ])
+    ward.add((0.5, 61), (0, 6))
+    ward.client.twins.correct(*ward.pulse, ward.at, 60, reason="slip")
+    ward.client.twins.record(twin, {"heat": [(ward.at, 37)]}, readers=READERS)
+    ward.client.twins.record(twin, {"mood": [(ward.at, 3)]}, readers=[])
+    for form, read in (("archive", read_archive), ("csv", read_exported), ("xlsx", read_exported)):
+        result = reader.export(tmp_path / form, format=form, **options)
+        runs = [it for it in read(result.path, form) if isinstance(it, SampleRun)]
+        assert {it.series: it.values for it in runs} == {"heat": [37], "pulse": [60, 61]}
+        assert {it.readers for it in runs} == {()}
+        assert "others_samples" in [it.kind for it in result.left_out]
+    result = ledger.client("port").export(tmp_path / "port.zip", **options)
+    assert not result.samples
+    assert "others_samples" in [it.kind for it in result.left_out]
+    table = tmp_path / "csv" / "private_samples.csv"
+    table.write_bytes(table.read_bytes().replace(b"heat", b"fever"))
+    ward.client.imports.run(ward.client.imports.plan(table))
+    assert "fever" in [it.name for it in reader.twins.get(twin).private_series]
+
+
+def test_a_prediction_from_private_samples_must_be_declared_public(ward):
+    ward.add((0, 60))
+    inputs = [ward.client.predictions.read(*ward.pulse).input]
+    query = "guess", *ward.pulse, [(ward.at + 3 * DAY_US, 61.0)]
+    options = {"model": ModelHash.of("mean", b""), "inputs": inputs}
+    with refused("public=True"):
+        ward.client.predictions.forecast(*query, **options)
+    ward.client.predictions.forecast(*query, **options, public=True)
+
+
+def test_commands_show_the_value_to_a_reader_and_a_mark_to_others(ward, ledger):
+    ward.add((0, 61.5))
+
+    def typed(name, *words):
+        return User().type("twin", *words, ward.twins[0], "--profile", ledger.profile_file(name))
+
+    assert "61.5" in typed("insurer", "get")
+    assert "(private)" in typed("port", "get")
+    update = typed("insurer", "watch", "--json", "--limit", 1, "--after", ward.start)
+    assert json.loads(update)["private"]
+
+
+def test_an_expired_day_is_refused_or_a_gap(ledger, reader):
+    ward = Beds(ledger, 2)
+    ward.write(10)
+    ledger.advance(timedelta(days=3))
+    with refused("SERIES_ERASED"):
+        reader.twins.totals(*ward.pulse, *ward.period)
+    with with_gaps():
+        samples, update = reader.twins.samples(*ward.pulse), ward.watched(reader, 1)[0]
+    assert causes(samples.gaps) == causes(update.gaps["pulse"]) == {("expired", "", "")}
+    assert not any((samples, update.samples, reader.twins.get(ward.twins[0]).latest))
