@@ -11,7 +11,7 @@ Take CHAIN_ID from the members, never from the bundle: anybody can make up a cha
 
 It is written from the README.md beside it and shares no code with twinledger. It prints PROVEN and
 the subject of the claim, or the name of the error, and exits 0 or 1. `twinledger verify` prints
-everything that is proven.
+everything that is proven. A private series (segments.md) with gaps is PROVEN IN PART, and exits 3.
 """
 
 import base64
@@ -24,6 +24,7 @@ from calendar import monthrange
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
+from types import SimpleNamespace
 
 from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
@@ -100,7 +101,9 @@ def text(raw):
 
 
 def encoded(value):
-    """Encodes maps with ascending keys, lists, strings, ints, bytes and timestamps."""
+    """Encodes a value whose maps have ascending keys."""
+    if value is None or isinstance(value, bool):
+        return bytes([0 if value is None else 1 + value])
     if isinstance(value, dict):
         entries = (encoded(key)[1:] + encoded(item) for key, item in value.items())
         return b"\x09" + struct.pack(">I", len(value)) + b"".join(entries)
@@ -108,8 +111,8 @@ def encoded(value):
         return b"\x08" + struct.pack(">I", len(value)) + b"".join(map(encoded, value))
     if isinstance(value, tuple):
         return b"\x07" + struct.pack(">q", value[1])
-    if isinstance(value, int):
-        return b"\x03" + struct.pack(">q", value)
+    if isinstance(value, int | float):
+        return struct.pack(">Bq", 3, value) if type(value) is int else struct.pack(">Bd", 4, value)
     content = value.encode() if isinstance(value, str) else value
     return (
         (b"\x05" if isinstance(value, str) else b"\x06") + struct.pack(">I", len(content)) + content
@@ -139,6 +142,18 @@ RECEIPT = {
     "transaction": (SIGNED, None),
     "effects": [bytes],
 }
+SERIES_STATE = {"block": BLOCK, "twin": PART, "number": int, "values": [VALUE]}
+SEGMENT = {"details": bytes, "excerpt": [bytes], "refused": [{"key": int, "code": str}]}
+DAY = {"lacks": str, "seal": int, "links": bytes, "excerpt": [bytes], "segments": [SEGMENT]}
+SERIES = {
+    "state": SERIES_STATE,
+    "from_us": int,
+    "to_us": int,
+    "detail": str,
+    "days": [DAY],
+    "withheld": [int],
+}
+LEFT_OUT_IF_EMPTY = ("effects", "opening", "private", "withheld", "excerpt", "segments", "refused")
 CLAIMS = {
     "head": {"block": BLOCK, "consortium": bytes},
     "twin": {"id": str, "twin": TWIN, "leaves": [LEAF]},
@@ -171,7 +186,10 @@ CLAIMS = {
         "id": str,
         "states": [{"block": BLOCK, "twins": [PART], "values": [VALUE]}],
         "blocks": [{"block": BLOCK, "receipts": [RECEIPT]}],
+        "private": [SERIES],
     },
+    "series": SERIES,
+    "false_seal": {"state": SERIES_STATE, "day": int, "key": int, "proof": DAY},
 }
 CHANGE = {
     "header": bytes,
@@ -187,7 +205,8 @@ HEAD = {"certificate": bytes, "consistency": bytes}
 def check_form(value, form):
     if isinstance(form, dict):
         need(type(value) is dict, "PROOF_MALFORMED")
-        keys = form.keys() - {key for key in ("effects", "opening") if not value.get(key)}
+        optional = ("refused",) if form is SEGMENT else LEFT_OUT_IF_EMPTY
+        keys = form.keys() - {key for key in optional if not value.get(key)}
         need(value.keys() == keys, "PROOF_MALFORMED")
         for key in keys:
             check_form(value[key], form[key])
@@ -673,7 +692,7 @@ def twin_value(leaf):
 TWIN_ID = r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 # The keys that a twin can have. The absence of any other key is meaningless and would mislead.
 TWIN_KEY = (
-    r"(reported|desired|telemetry|content/(reported|desired))(/[A-Za-z0-9_.-]{1,64}){1,16}"
+    r"(reported|desired|(private/)?telemetry|content/(reported|desired))(/[A-Za-z0-9_.-]{1,64}){1,16}"
     r"|content/file(/(?!\.\.?(/|$))[A-Za-z0-9_.-]{1,64}){1,16}"
     rf"|relationship/[A-Za-z][A-Za-z0-9_]{{0,63}}(\.[A-Za-z][A-Za-z0-9_]{{0,63}})?/{TWIN_ID}"
     r"|command(/[A-Za-z0-9_.-]{1,64}){1,16}/#[1-9][0-9]{0,18}"
@@ -685,8 +704,9 @@ TOTALS_KEY = (
 CORRECTION_KEY = TOTALS_KEY.replace("totals/", "correction/") + r"/#[1-9][0-9]*"
 # How the keys of the state tree begin.
 STATE_KEY = (
-    rb"(consortium|configuration|protocol|allowances|proposals|approvals)\Z|(identity|proposal|recovery"
-    rb"|allowance-used"
+    rb"(consortium|configuration|protocol|allowances|proposals|approvals|private-twins)\Z"
+    rb"|(identity|proposal|recovery|allowance-used|private-twin|twin-number|private-models"
+    rb"|collection|collection-change|collection-day|former-terms|former-fleet"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
     rb"|correction|recount|fleet|relationship-types|approval|open-approvals"
@@ -993,6 +1013,11 @@ def check_case(claim, head):
         check_parts(state, head)
     check_records(states[-1], head)
     totals_of_case(claim)
+    for each in claim.get("private", ()):
+        check_series(each, head)
+    private = [each["state"]["twin"] for each in claim.get("private", ())]
+    ascending([each["leaves"][0]["leaf"]["key"] for each in private], name)
+    need(all(each["id"] == claim["id"] for each in private), name)
     ascending([header["height"] for header in headers], "PROOF_TRANSACTION")
     for header, block in zip(headers, blocks):
         for each in block["receipts"]:
@@ -1028,6 +1053,429 @@ def check_receipt(proof, header):
     check_effects(proof, effect_ids(proof["receipt"]), name)
 
 
+# Private series: segments.md. A leaf is [times, values, segments, notes].
+
+HOUR_US, DAY_US, LEAD_US = 3_600_000_000, 86_400_000_000, 600_000_000
+BINDING = "owner readers keep_days from_us to_us begun ended closed removed erased sold"
+MAKERS_CODES = ("TWIN_RETIRED", "ACCESS_DENIED", "SIGN_OFF_MISSING", "MODEL_VIOLATION")
+
+
+def must(condition):
+    need(condition, "PROOF_STATE")
+
+
+def decoded(raw):
+    value, end = read_value(raw)
+    must(end == len(raw))
+    return value
+
+
+def typed(items, *types: type):
+    must(type(items) is list and tuple(map(type, items)) == types)
+    return items
+
+
+def together(parts):
+    whole = [0, 0, None, None, 0.0, 0]
+    for part in parts:
+        for at in (0, 1, 4, 5):
+            whole[at] += part[at]
+        for at, choose in ((2, min), (3, max)):
+            whole[at] = choose((it for it in (whole[at], part[at]) if it is not None), default=None)
+    return whole
+
+
+def figures_of(values, notes):
+    numbers = [[1, 1, each, each, each, 0] for each in values if type(each) in (int, float)]
+    return [len(values), *together(numbers)[1:5], notes]
+
+
+def checked_figures(figures):
+    samples, numbers, least, greatest, total, notes = figures
+    typed([samples, numbers, total, notes], int, int, float, int)
+    must({type(least), type(greatest)} <= ({int, float} if numbers else {type(None)}))
+    must(0 <= numbers <= samples and notes >= 0)
+    return figures
+
+
+def within(nodes, keys):
+    """Returns those keys that lie in the range of one of the nodes."""
+    return [key for key in keys if any(it[:8] <= key.to_bytes(8) <= it[8:16] for it in nodes)]
+
+
+def read_excerpt(root, items):
+    excerpt, stack = SimpleNamespace(figures={}, leaves={}, cuts=[]), []
+    for item in items:
+        key, summary = item[1:9], item[9:]
+        if item == b"\x00":
+            right, left = stack.pop(), stack.pop()
+            must(left[8:16] < right[:8])
+            stack.append(left[:8] + right[8:16] + node_hash(left, right))
+        elif item[0] == 1:
+            must(len(item) == 49 and key <= item[9:17])
+            stack.append(item[1:])
+            excerpt.cuts.append(item[1:])
+        else:
+            must(item[0] in (2, 3))
+            if item[0] == 3:
+                _, times, values, segments, notes = typed(decoded(item[9:]), bytes, *[list] * 4)
+                typed(times + segments, *[int] * len(values) * (2 if segments else 1))
+                must(len(times) == len(values))
+                excerpt.leaves[int.from_bytes(key)] = [times, values, segments, notes]
+                body_hash = domain("segment-leaf", item[9:])
+                summary = encoded([figures_of(values, len(notes)), body_hash])
+            figures, _ = typed(decoded(summary), list, bytes)
+            excerpt.figures[int.from_bytes(key)] = checked_figures(figures)
+            stack.append(key + key + leaf_hash(key + summary))
+    must(stack == [root])
+    return excerpt
+
+
+def notes_at(excerpt, key):
+    return excerpt.leaves[key][3] if key in excerpt.figures else []
+
+
+def omissions_of(excerpt, slot):
+    notes = notes_at(excerpt, 0) + notes_at(excerpt, slot + 25)
+    return [typed(each, int, str, str, int, int, int) for each in notes]
+
+
+def read_details(raw):
+    details = typed(decoded(raw), list, int, int, int, bytes, bytes, bool)
+    must({*map(type, details[0])} == {str})
+    return details
+
+
+def chained(digest, links):
+    for link in links:
+        digest = domain("segment-chain", digest + link)
+    return digest
+
+
+def links_after(seal, record, raw):
+    """Returns the links of all segments after a seal, or after none, by their numbers."""
+    count, digest = (seal["segments"], seal["digest"]) if seal else (0, bytes(32))
+    links = [raw[at : at + 84] for at in range(0, len(raw), 84)]
+    must(len(raw) == 84 * (record["segments"] - count))
+    must(chained(digest, links) == record["digest"])
+    return dict(enumerate(links, count + 1))
+
+
+def in_hours(keys, hours):
+    return [key for key in keys if hours >> key % 32 & 1]
+
+
+def segments_of(proof, links, wanted):
+    """Yields the number, the proof, the excerpt and the wanted keys of each needed segment."""
+    keys = {number: in_hours(wanted, int.from_bytes(it[48:52])) for number, it in links.items()}
+    needed = [number for number, link in links.items() if within([link], keys[number])]
+    for number, each in zip(needed, proof.get("segments", ()), strict=True):
+        must(domain("segment-details", each["details"]) == links[number][52:])
+        excerpt = read_excerpt(links[number][:48], each["excerpt"])
+        must(excerpt.leaves.keys() == excerpt.figures.keys() <= set(keys[number]))
+        yield number, each, excerpt, keys[number]
+
+
+def as_digested(value):
+    return encoded(float(value) if type(value) is int and float(value) == value else value)
+
+
+def nests(value, depth):
+    if type(value) is dict:
+        return all(0 < len(key.encode()) <= 128 for key in value) and nests(
+            [*value.values()], depth
+        )
+    return type(value) is not list or (depth > 0 and all(nests(it, depth - 1) for it in value))
+
+
+@reading("BAD_SEGMENT")
+def times_of(leaf, hour, corrects):
+    """Returns the times of a segment's leaf, if it is well-formed."""
+    times, values, segments, notes = map(list, leaf)
+    must(not segments and bool(notes) == corrects != bool(values))
+    for time_us, old, new, reason in notes:
+        typed([time_us, new, reason], int, list, str)
+        must(len(new) < 2 and as_digested(old) not in map(as_digested, new))
+        must(0 < len(reason.encode()) <= 1000)
+        times.append(time_us)
+        values += [old, *new]
+    must(all(len(encoded(it)) <= 1024 and nests(it, 12) for it in values))
+    must(all(abs(it) <= 1e280 for it in values if type(it) is float))
+    must({each // HOUR_US for each in times} == {hour})
+    return times
+
+
+def evident_refusal(leaf, hour, details, binding):
+    _, height, _, block_us, _, _, corrects = read_details(details)
+    try:
+        times = times_of(leaf, hour, corrects)
+    except Refused:
+        return "BAD_SEGMENT"
+    is_open = binding.begun < height and not 0 < binding.closed < height
+    is_late = 0 < binding.ended < height and max(times) >= binding.to_us + LEAD_US * corrects
+    if not is_open or is_late or min(times) < binding.from_us:
+        return "SERIES_NOT_BOUND"
+    return "BAD_SAMPLE_TIME" if max(times) > block_us + LEAD_US else ""
+
+
+def merge_into(sealed, leaf, number, details):
+    notes = [[*each, number, details] for each in leaf[3]]
+    for own, more in zip(sealed, (leaf[0], leaf[1], [number] * len(leaf[0]), notes)):
+        own.extend(more)
+
+
+def series_state(state):
+    """Returns the series' full name, its bindings by slot, and the other values by key."""
+    values = {each["key"].decode(): each["value"] for each in state["values"]}
+    (item,), twin_id = state["twin"]["leaves"], state["twin"]["id"]
+    name = re.fullmatch("private/telemetry/(.+)", item["leaf"]["key"].decode())[1]
+    must(decoded(values.pop(f"twin-number/{state['number']}")) == twin_id)
+    record, bindings = decoded(item["leaf"]["record"]), {}
+    for number, items in enumerate(record["bindings"]):
+        it = SimpleNamespace(**dict(zip(BINDING.split(), items, strict=True)), number=number)
+        it.collection = domain("collection", encoded(items[:3]))[:16].hex()
+        it.slot = state["number"] << 24 | record["number"] << 13 | number << 5
+        bindings[it.slot] = it
+    return f"{twin_id}/{name}", bindings, values
+
+
+def check_series_state(state, head):
+    check_records(state, head)
+    check_parts({"block": state["block"], "twins": [state["twin"]]}, head)
+
+
+def check_series(claim, head):
+    check_series_state(claim["state"], head)
+    series_of(claim)
+
+
+@reading("PROOF_STATE")
+def series_of(claim):
+    """Returns what the claim of a private series shows. Its `gaps` are only their kinds."""
+    it = SimpleNamespace(**claim, gaps=set(), words=set(), parts={}, leaves={}, summed={})
+    it.name, it.bindings, it.values = series_state(it.state)
+    must(0 <= it.from_us < it.to_us < span_of("9999-12-31T23")[0] * HOUR_US)
+    must(it.from_us % HOUR_US == it.to_us % HOUR_US == 0)
+    must(it.detail in ("totals", "hours", "samples"))
+    spans = spans_of(it, claim.get("withheld", []))
+    add_public(it)
+    for (day, name, keys), proof in zip(sorted(days_of(it, spans)), it.days, strict=True):
+        add_day(it, day, keys, decoded(it.values.pop(f"collection-day/{name}/{day}")), proof)
+    must(not it.values)
+    for day, group, part in sorted({*it.leaves, *it.summed}):
+        leaves, summed = (each.get((day, group, part), {}) for each in (it.leaves, it.summed))
+        parts = [summed[key] for key in sorted(summed)]
+        must(not any(each[5] for each in parts))
+        if any(leaf[3] for leaf in leaves.values()):
+            must(not summed and (day, group, 24) not in it.summed)
+        period = (day * 24, day * 24 + 24) if part == 24 else (day * 24 + part, day * 24 + part + 1)
+        it.parts.setdefault(period, []).extend([*parts, corrected_figures(leaves)])
+    by_day = {}
+    for period in sorted(it.parts):
+        by_day.setdefault(period[0] // 24, []).append(together(it.parts[period]))
+    it.figures = together(map(together, by_day.values()))
+    must(abs(it.figures[4]) < float("inf") and it.figures[0] < 1 << 53)
+    return it
+
+
+def spans_of(it, withheld):
+    """Returns each binding that is shown, with its hours since 1970."""
+    spans, hidden = [], []
+    for each in it.bindings.values():
+        first_us, last_us = max(it.from_us, each.from_us), min(it.to_us - 1, each.to_us + LEAD_US)
+        if first_us > last_us:
+            continue
+        if each.erased:
+            it.gaps.add("erased")
+        elif each.number in withheld:
+            hidden.append(each.number)
+            it.gaps.add("private")
+        else:
+            spans.append((each, range(first_us // HOUR_US, last_us // HOUR_US + 1)))
+    must(hidden == withheld)
+    return spans
+
+
+def sums_up(it, first, end):
+    return it.detail == "totals" and it.from_us <= first * HOUR_US and end * HOUR_US <= it.to_us
+
+
+def add_public(it):
+    if not any(key.startswith("totals/") for key in it.values):
+        it.gaps.add("public")
+        return
+    hour, prefix = it.from_us // HOUR_US, f"totals/{it.name}/"
+    while hour < it.to_us // HOUR_US:
+        name = (datetime(1970, 1, 1, tzinfo=UTC) + timedelta(hours=hour)).isoformat()
+        period, *_ = [name[:size] for size in (7, 10, 13) if prefix + name[:size] in it.values]
+        (first, hour), raw = span_of(period), it.values.pop(prefix + period)
+        if raw:
+            must(hour - first == 1 or sums_up(it, first, hour))
+            record = [*decoded(raw), 0]
+            it.parts[first, hour] = [[*record[1:6], record[9]]]
+            if it.detail == "samples" and record[1]:
+                it.gaps.add("public")
+
+
+def days_of(it, spans):
+    """Yields the day, the collection and the wanted keys of each day that must be shown."""
+    today = int.from_bytes(it.state["block"]["header"][17:25]) // DAY_US
+    for name in {each.collection for each, _ in spans}:
+        record = decoded(it.values.pop(f"collection/{name}"))
+        own = [(each.slot, hours) for each, hours in spans if each.collection == name]
+        bits = f"{int.from_bytes(record['days'], 'little'):b}"[::-1]
+        for day in (at for at, bit in enumerate(bits, record["first_day"]) if bit == "1"):
+            keys = [slot + h for slot, hours in own for h in range(24) if day * 24 + h in hours]
+            if keys and 0 < record["keep_days"] < today - day:
+                it.gaps.add("expired")
+            elif keys:
+                yield day, name, keys
+
+
+def of_group(table, it, day, key):
+    return table.setdefault((day, it.bindings[key & ~31].from_us, key % 32), {})
+
+
+def add_day(it, day, keys, record, proof):
+    if lacks := proof["lacks"]:
+        must(proof == {"lacks": lacks, "seal": 0, "links": b""})
+        must(lacks == "missing" or (lacks == "expired" and it.bindings[keys[0] & ~31].keep_days))
+        it.gaps.add(lacks)
+        return
+    seal = None
+    if proof["seal"] or "excerpt" in proof:
+        (seal,) = [each for each in record["seals"] if each["number"] == proof["seal"]]
+        excerpt, allowed = read_excerpt(seal["root"], proof["excerpt"]), {0}
+        for slot in {key & ~31 for key in keys}:
+            own = [key for key in keys if key & ~31 == slot]
+            allowed |= {slot + 25, *add_sealed(it, day, own, excerpt)}
+            add_word(it, record, seal, it.bindings[slot])
+        must(excerpt.figures.keys() <= allowed)
+    for segment in segments_of(proof, links_after(seal, record, proof["links"]), keys):
+        add_segment(it, day, segment)
+
+
+def add_word(it, record, seal, binding):
+    members = {each.split("/")[0] for each in (seal["sealer"], *seal["confirmed"])}
+    members -= {each.split("/")[0] for each in seal["disputed"]}
+    if {name.split("/")[0] for each in record["seals"] for name in each["disputed"]} - members:
+        it.gaps.add("disputed")
+    readers = set(binding.readers) - {reader for reader, _ in binding.removed}
+    holders = members if "all" in readers else {re.split("[:/]", each)[1] for each in readers}
+    it.words.add(" and ".join(sorted(members & holders)) or "nobody")
+
+
+def add_sealed(it, day, keys, excerpt):
+    """Adds one binding's part of a seal, and returns the keys that it was taken from."""
+    slot = keys[0] & ~31
+    for _, _, code, first, last, hours in omissions_of(excerpt, slot):
+        if first <= slot + 31 and slot <= last and in_hours(keys, hours):
+            it.gaps.add("missing" if code == "CONTENT_UNAVAILABLE" else "refused")
+    if sums_up(it, day * 24, day * 24 + 24) and slot + 24 in excerpt.figures:
+        keys = [slot + 24]
+    if within(excerpt.cuts, [0, *keys, slot + 25]):
+        it.gaps.add("missing")
+    for key in excerpt.figures.keys() & keys:
+        if key % 32 == 24 or key not in excerpt.leaves:
+            must(it.detail != "samples")
+            (figures,) = notes_at(excerpt, key) if key % 32 == 24 else [excerpt.figures[key]]
+            of_group(it.summed, it, day, key)[key] = checked_figures(figures)
+            continue
+        times, _, segments, notes = of_group(it.leaves, it, day, key)[key] = excerpt.leaves[key]
+        for time_us, _, *rest in notes:
+            _, new, _, _, details = typed([time_us, *rest], int, list, str, int, bytes)
+            must(len(new) < 2 and read_details(details))
+        hours = {each // HOUR_US for each in times + [note[0] for note in notes]}
+        must(len(segments) == len(times) and hours <= {day * 24 + key % 32})
+    return keys
+
+
+def add_segment(it, day, segment):
+    number, proof, excerpt, keys = segment
+    ascending([each["key"] for each in proof.get("refused", ())], "PROOF_STATE")
+    refused = {each["key"]: each["code"] for each in proof.get("refused", ())}
+    if within(excerpt.cuts, keys):
+        it.gaps.add("refused" if 0 in refused else "missing")
+        must(refused.pop(0, "BAD_SEGMENT") == "BAD_SEGMENT")
+    for key, leaf in excerpt.leaves.items():
+        if evident_refusal(leaf, day * 24 + key % 32, proof["details"], it.bindings[key & ~31]):
+            it.gaps.add("refused")
+        elif key in refused:
+            must(refused.pop(key) in MAKERS_CODES)
+            it.gaps.add("refused")
+        else:
+            sealed = of_group(it.leaves, it, day, key).setdefault(key, [[], [], [], []])
+            merge_into(sealed, leaf, number, proof["details"])
+    must(not refused)
+
+
+def corrected_figures(leaves):
+    """Returns the figures of a group's hour. The last is the number of corrected samples."""
+    samples, count = [[*it, key] for key in sorted(leaves) for it in zip(*leaves[key][:3])], 0
+    for key in sorted(leaves):
+        for time_us, old, new, _, segment, _ in leaves[key][3]:
+            alike = (at for at, each in enumerate(samples) if each[0] == time_us)
+            at = next((at for at in alike if as_digested(samples[at][1]) == as_digested(old)), None)
+            if at is not None and (samples[at][3], samples[at][2]) <= (key, segment):
+                samples[at : at + 1] = [[time_us, value, *samples[at][2:]] for value in new]
+                count += 1
+    return figures_of([each[1] for each in samples], count)
+
+
+def series_in(claim):
+    return map(series_of, [claim] if claim["kind"] == "series" else claim.get("private", ()))
+
+
+def words_of(it):
+    yield f"private series {it.name} from {it.from_us} to {it.to_us}"
+    yield from (f"GAP: {kind}" for kind in sorted(it.gaps))
+    yield "count {0}, min {2}, max {3}, sum {4}, corrected {5}".format(*it.figures)
+    yield from (f"sealed on the word of {each}" for each in sorted(it.words))
+
+
+def check_false_seal(claim, head):
+    check_series_state(claim["state"], head)
+    fault_of(claim)
+
+
+@reading("PROOF_STATE")
+def fault_of(claim):
+    """Describes what is false in a seal."""
+    (name, bindings, values), key, proof = (
+        series_state(claim["state"]),
+        claim["key"],
+        claim["proof"],
+    )
+    binding, slot, part = bindings[key & ~31], key & ~31, key % 32
+    record = decoded(values.pop(f"collection-day/{binding.collection}/{claim['day']}"))
+    must(not (binding.erased or values or proof["lacks"]) and part <= 24)
+    (seal,) = [each for each in record["seals"] if each["number"] == proof["seal"]]
+    links = dict([*links_after(None, record, proof["links"]).items()][: seal["segments"]])
+    subject = f"seal {seal['number']} of day {claim['day']} by {seal['sealer']} is false in"
+    if chained(bytes(32), links.values()) != seal["digest"]:
+        must("excerpt" not in proof and "segments" not in proof)
+        return f"{subject} its digest"
+    sealed = read_excerpt(seal["root"], proof["excerpt"])
+    keys = {*range(slot, key + 1)} if part == 24 else {0, key, slot + 25}
+    must(sealed.figures.keys() <= keys and not within(sealed.cuts, keys))
+    notes, sent = notes_at(sealed, key), [[], [], [], []]
+    if part == 24:
+        must("segments" not in proof and sealed.leaves.keys() <= {key})
+        hours = [figures for at, figures in sealed.figures.items() if at != key]
+        must(encoded(notes) != encoded([together(hours)] if hours else []))
+        return f"{subject} the day of {name}"
+    omitted = {
+        it[0] for it in omissions_of(sealed, slot) if it[3] <= key <= it[4] and it[5] >> part & 1
+    }
+    for number, each, excerpt, _ in segments_of(proof, links, [key]):
+        must("refused" not in each and (number in omitted or not within(excerpt.cuts, [key])))
+        leaf = number not in omitted and excerpt.leaves.get(key)
+        if leaf and not evident_refusal(leaf, claim["day"] * 24 + part, each["details"], binding):
+            merge_into(sent, leaf, number, each["details"])
+    must(encoded(sent) != encoded(sealed.leaves.get(key, [[], [], [], []])))
+    return f"{subject} the hour {part} of {name}"
+
+
 CHECKS = {
     "head": check_head,
     "twin": whole_twin,
@@ -1041,6 +1489,8 @@ CHECKS = {
     "parts": check_parts,
     "transactions": check_transactions,
     "case": check_case,
+    "series": check_series,
+    "false_seal": check_false_seal,
 }
 
 
@@ -1247,6 +1697,9 @@ def about(raw):
         names += [transaction_id.hex(), outcome]
     if claim["kind"] == "case":
         names += ["as chosen by its sender", *totals_of_case(claim)]
+    if claim["kind"] == "false_seal":
+        names.append(fault_of(claim))
+    names += [phrase for each in series_in(claim) for phrase in words_of(each)]
     return ", ".join([claim["kind"], *names, *totals_of(claim)])
 
 
@@ -1267,6 +1720,7 @@ def check_file(raw, path):
 
 
 def main(arguments):
+    has_gaps = False
     try:
         rest = arguments[3 if arguments[1] == "--trusted-head" else 2 :]
         if rest and (len(rest) != 2 or rest[0] != "--file"):
@@ -1287,6 +1741,7 @@ def main(arguments):
         else:
             verify(raw, *anchor)
             subject = about(raw)
+            has_gaps = any(each.gaps for each in series_in(read_bundle(raw)["claim"]))
         if rest:
             check_file(raw, rest[1])
     except Refused as refused:
@@ -1295,8 +1750,8 @@ def main(arguments):
     except (IndexError, ValueError, OSError) as error:
         print(f"{error}\n{__doc__}")
         return 2
-    print("PROVEN:", subject)
-    return 0
+    print("PROVEN IN PART:" if has_gaps else "PROVEN:", subject)
+    return 3 if has_gaps else 0
 
 
 if __name__ == "__main__":

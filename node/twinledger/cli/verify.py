@@ -37,6 +37,7 @@ from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.totals import check_samples, order_of_recording
+from twinledger.proofs.series.wording import totals_of
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
 from twinledger.proofs.wording.phrases import plural
@@ -65,6 +66,7 @@ _OF_VALID_PROOFS: Final = (
 """The failures after which the proof is still evidence: against a recovery, a list or a file."""
 _FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
+_EXIT_IN_PART: Final = 3
 _TERMINAL_LINES_MAX: Final = 60
 """More lines of 100 columns after the limits would push the overview out of a terminal's sight."""
 
@@ -99,7 +101,7 @@ twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
     "--samples",
     type=click.File("rb"),
     metavar="CSV",
-    help="A file of samples: check it against a proof of hourly totals.",
+    help="A file of samples: check it against a proof of hourly totals or of private samples.",
 )
 @click.option(
     "--file",
@@ -141,6 +143,7 @@ def verify(
 
     Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code. It begins with
     an overview of half a page. On a terminal, long details are left out; a file or a pipe gets all.
+    A private series with a gap or a disputed seal is PROVEN IN PART, with the exit code 3.
 
     You need the chain id: 64 digits and letters that identify the ledger. Get it from the
     companies that run the ledger, for example from their contract; `twinledger genesis show`
@@ -174,6 +177,8 @@ def verify(
         print_json(proven.as_json())
     else:
         _print(proven, brief=brief)
+    if not proven.is_complete:
+        click.get_current_context().exit(_EXIT_IN_PART)
 
 
 def _chain_id(text: str) -> bytes:
@@ -223,7 +228,7 @@ def _with_samples(
     proven: Proven, file: InputFile, mapping: TableMapping, *, as_text: bool, drops_repeats: bool
 ) -> Proven:
     """Checks a file of samples, and returns the result with that fact added."""
-    series = path_name(proven.claim.facts.get("totals", {}).get("series", ""))
+    series = path_name(totals_of(proven.claim.facts).get("series", ""))
     source = SampleSource(file.path, file.raw, mapping, series, as_text)
     samples, (outside, sorted_hours, repeats) = _agreeing(proven, source, drops_repeats)
     options = mapping.given() | ({"text": True} if as_text else {})
@@ -264,11 +269,12 @@ def _agreeing(
 
 def _compare(proven: Proven, samples: SampleFile, *, drops_repeats: bool) -> tuple[int, int, int]:
     """Returns how many samples lie outside the range, hours were sorted, and repeats dropped."""
+    claim = proven.claim.series.digests if proven.claim.series else proven.disclosed
     order, sorted_hours = order_of_recording(
-        proven.disclosed, samples.times_us, samples.values, drops_repeats=drops_repeats
+        claim, samples.times_us, samples.values, drops_repeats=drops_repeats
     )
     times_us, values = [samples.times_us[i] for i in order], [samples.values[i] for i in order]
-    outside = check_samples(proven.disclosed, times_us, values)
+    outside = check_samples(claim, times_us, values)
     return outside, sorted_hours, len(samples.lines) - len(order)
 
 
@@ -347,7 +353,7 @@ def _print(proven: Proven, *, brief: bool) -> None:
     signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
     overview = proven.overview
     sections = [
-        _section("PROVEN", overview),
+        _section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview),
         _section("WHO SIGNED", [*signatures, proven.quorum_sentence]),
         _section("WHAT THIS DOES NOT PROVE", proven.not_proven),
     ]
@@ -387,10 +393,12 @@ def _details(proven: Proven) -> Iterator[str]:
         yield _leaf_line(facts["twin"], leaf)
     if opening := facts.get("opening"):
         yield f"Opened: {_json_text(opening)}"
-    for period in facts.get("totals", {}).get("periods", ()):
+    for period in totals_of(facts).get("periods", ()):
         figures = {key: period[key] for key in ("count", "min", "max", "sum", "digest")}
         span = f"From {time_text(period['from_us'])} to {time_text(period['to_us'])}"
         yield f"{span}: {_json_text(figures) if period['count'] else 'no samples'}"
+    for sample in totals_of(facts).get("samples", ()):
+        yield f"Sample at {time_text(sample['time_us'])}: {_json_text(sample['value'])}"
     for index, operation in enumerate(facts.get("operations", ())):
         yield f"Requested as operation {index}: {_json_text(operation)}"
     for update in facts.get("updates", ()):

@@ -99,7 +99,7 @@ def render(proven: Proven, inputs: Inputs, details: Sequence[str], now_us: int) 
 <style>{style}</style>
 </head>
 <body>
-<header><b>Proven statement</b>
+<header><b>{"Proven statement" if proven.is_complete else "Proven in part"}</b>
 <span>Checked on {moment(now_us)} with twinledger {_text(version("twinledger"))}</span></header>
 <h1{size}>{_sentence(headline)}</h1>
 <p>{_sentence(signed)}</p>

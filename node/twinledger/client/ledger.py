@@ -20,6 +20,7 @@ from twinledger.client.plans.plan import WritePlan, plan_or_operations
 from twinledger.client.plans.planner import Planner
 from twinledger.client.plans.writer import Writer
 from twinledger.client.proofs import (
+    OF_HOLDERS,
     Proof,
     Question,
     TrustedHead,
@@ -67,6 +68,8 @@ if TYPE_CHECKING:
     from twinledger.client.delivery import pipeline as pipeline_module
     from twinledger.client.delivery import window as window_module
     from twinledger.client.importing import imports as imports_module
+    from twinledger.client.private_series.reading import holder_calls
+    from twinledger.client.private_series.reading import proving as private_proving
     from twinledger.client.records import evidence as evidence_records
     from twinledger.client.typed import calls
     from twinledger.consortium.operations import nodes
@@ -78,6 +81,8 @@ else:
     window_module = deferred("twinledger.client.delivery.window")
     contents = deferred("twinledger.client.content.contents")
     proving = deferred("twinledger.client.correcting.proving")
+    holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
+    private_proving = deferred("twinledger.client.private_series.reading.proving")
     identities_module = deferred("twinledger.client.identities")
     imports_module = deferred("twinledger.client.importing.imports")
     operated_node = deferred("twinledger.client.operated_node")
@@ -381,13 +386,19 @@ class Ledger:
                 raw = (await node.ledger.Prove(message, timeout=seconds)).bundle
                 return await asyncio.to_thread(verified, raw, question, self.chain_id, trusted)
 
-        proof = await self._session.read(attempt, timeout_seconds)
+        if question.kind in OF_HOLDERS:
+            message.settled, message.min_height = True, self._session.seen.height
+            holders = holder_calls.HolderCalls(self._session, self._reads, timeout_seconds)
+            return await private_proving.from_holders(holders, question, attempt)
+        try:
+            proof = await self._session.read(attempt, timeout_seconds)
+        except LedgerError as error:
+            if error.code is not Code.SERIES_IS_PRIVATE or question.if_private is None:
+                raise
+            return await prove_part(question.if_private)
         if question.details:
-            prove = partial(self.prove, trusted=trusted, timeout_seconds=timeout_seconds)
-            return await proving.with_corrections(proof, self._session, self._reads, prove)
-        if question.opens:
-            return await opened_proof(proof, self._opener, timeout_seconds)
-        return proof
+            return await proving.with_corrections(proof, self._session, self._reads, prove_part)
+        return await opened_proof(proof, self._opener, timeout_seconds) if question.opens else proof
 
     async def submit_many(
         self,

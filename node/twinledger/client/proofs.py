@@ -23,6 +23,7 @@ from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.transaction import transaction_id
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.bundle import MAX_BYTES, Bundle
@@ -57,12 +58,16 @@ class Question:
         fields: The fields of its request.
         opens: Whether the proof is to disclose the private value or file whose record it proves.
         details: Whether a proof of totals is to have the records of their corrections too.
+        if_private: The question that replaces it if its series is private.
+        warns: Whether a proof with gaps comes with a `LedgerWarning`.
     """
 
     kind: str
     fields: dict[str, Any]
     opens: bool = False
     details: bool = False
+    if_private: "Question | None" = None
+    warns: bool = False
 
     def to_message(self, trusted_size: int) -> pb.ProveRequest:
         """Returns the protobuf request.
@@ -73,6 +78,9 @@ class Question:
         claim = request(_MESSAGES[self.kind], **self.fields)
         return request(pb.ProveRequest, trusted_size=trusted_size, **{self.kind: claim})
 
+
+OF_HOLDERS: Final = ("series", "false_seal")
+"""The kinds of question that only the node of a reader's member answers."""
 
 _MESSAGES: dict[str, Any] = {
     "head": pb.HeadClaim,
@@ -88,6 +96,7 @@ _MESSAGES: dict[str, Any] = {
     "updates": pb.UpdatesClaim,
     "block_transactions": pb.BlockTransactionsClaim,
     "series": pb.SeriesClaim,
+    "false_seal": pb.FalseSealClaim,
 }
 
 
@@ -190,13 +199,15 @@ def totals(
     """Asks for the totals of a series from one full hour until before another.
 
     With `hourly` the proof shows each hour, at most 1,000, and samples can be checked against it.
-    It counts the corrected samples, and shows the corrections as far as they fit.
+    It counts the corrected samples, and shows the corrections as far as they fit. For a private
+    series the answer is that to `private_series`.
 
     Raises:
         LedgerError: BAD_REQUEST for other bounds.
     """
     keys = covering_keys(twin_id, series, microseconds(start), microseconds(end), hourly=hourly)
-    return replace(state([key.encode() for key in keys]), details=True)
+    private = private_series(twin_id, series, start, end, detail="hours" if hourly else "totals")
+    return replace(state([key.encode() for key in keys]), details=True, if_private=private)
 
 
 @checked
@@ -213,7 +224,18 @@ def private_series(
     """
     period = {"from_us": microseconds(start), "to_us": microseconds(end)}
     check_range(**period)
-    return Question("series", {"twin_id": twin_id, "series": series, **period, "detail": detail})
+    fields = {"twin_id": twin_id, "series": series, **period, "detail": detail}
+    return Question("series", fields, warns=True)
+
+
+@checked
+def false_seal(twin_id: TwinName, series: PathName, day: Time) -> Question:
+    """Asks for proof that a seal of the day of UTC with this time is false in a private series.
+
+    It discloses the samples of at most one hour. BAD_REQUEST means that the node can show no fault.
+    """
+    fields = {"twin_id": twin_id, "series": series, "day": microseconds(day) // DAY_US}
+    return Question("false_seal", fields)
 
 
 @checked
@@ -294,8 +316,7 @@ class Proof:
         if target.exists() and not target.is_file():
             Path(path).write_bytes(self.raw)  # a pipe or a terminal
         else:
-            is_private = bool({"opening", "disclosed"} & self.proven.claim.facts.keys())
-            durable.replace(target, self.raw, private=is_private)
+            durable.replace(target, self.raw, private=self.proven.is_private)
 
     def check_file(self, path: str | os.PathLike[str]) -> None:
         """Checks that a file is the one that this proof describes.
@@ -423,9 +444,10 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("updates", "page_size"): _anything,
     ("block_transactions", "height"): _one_block,
     ("block_transactions", "indexes"): _anything,
-    ("series", "twin_id"): lambda claim, twin_id: claim.state.twin.id == twin_id,
-    ("series", "series"): _same_series,
-    ("series", "height"): lambda claim, height: _height(claim.state) == height,
+    **{(kind, "twin_id"): lambda claim, it: claim.state.twin.id == it for kind in OF_HOLDERS},
+    **{(kind, "series"): _same_series for kind in OF_HOLDERS},
+    **{(kind, "height"): lambda claim, it: _height(claim.state) == it for kind in OF_HOLDERS},
+    ("false_seal", "day"): lambda claim, day: claim.day == day,
     ("series", "from_us"): lambda claim, time_us: claim.from_us == time_us,
     ("series", "to_us"): lambda claim, time_us: claim.to_us == time_us,
     ("series", "detail"): lambda claim, detail: claim.detail == detail,

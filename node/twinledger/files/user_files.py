@@ -131,10 +131,13 @@ def start_of(path: Path) -> bytes:
     return b""
 
 
-def write_new_file(path: Path, content: bytes) -> None:
+def write_new_file(path: Path, content: bytes, *, private: bool = False) -> None:
     """Creates a file, or raises CONFIG_INVALID if it exists or cannot be written."""
     with errors_naming(path):
-        durable.create(path, content)
+        if private:
+            durable.create(path, content, 0o600)
+        else:
+            durable.create(path, content)
 
 
 def replace_file(path: Path, content: bytes) -> None:

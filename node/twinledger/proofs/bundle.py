@@ -122,14 +122,14 @@ def encode_claim(claim: Claim) -> bytes:
     return encode(_claim_value(claim))
 
 
-def decode_claim(raw: bytes) -> Claim:
+def decode_claim(raw: bytes, bytes_max: int = MAX_BYTES) -> Claim:
     """Decodes a claim that was sent without a bundle.
 
     Raises:
         LedgerError: PROOF_MALFORMED or PROOF_SURPLUS.
     """
-    if len(raw) > MAX_BYTES:
-        _refuse(f"a claim has at most {MAX_BYTES} bytes")
+    if len(raw) > bytes_max:
+        _refuse(f"a claim has at most {bytes_max} bytes")
     return _read_claim(_dict(_read_whole(raw)))
 
 

@@ -381,6 +381,24 @@ class SeriesClaim:
 
 
 @frozen
+class FalseSealClaim:
+    """Claims that a seal does not hold what its segments do.
+
+    Attributes:
+        state: The ledger's records.
+        day: The seal's day, counted from 1970.
+        key: The leaf that is false: an hour, or the figures of the day.
+        proof: The seal, the links of all segments, and those that it covers of that hour.
+    """
+
+    kind: ClassVar[str] = "false_seal"
+    state: SeriesState
+    day: int
+    key: int
+    proof: DayProof
+
+
+@frozen
 class CaseClaim:
     """The evidence for a case: what a sender chose to show of one twin and those related to it.
 
@@ -390,12 +408,14 @@ class CaseClaim:
         id: The twin that the case is about. At least one of the states has it.
         states: Heights ascending. Only the last has values: models, totals and corrections.
         blocks: Heights ascending.
+        private: Private series of that twin, names ascending.
     """
 
     kind: ClassVar[str] = "case"
     id: str
     states: tuple[BlockState, ...]
     blocks: tuple[BlockReceipts, ...]
+    private: tuple[SeriesClaim, ...] = ()
 
 
 Claim = (
@@ -412,6 +432,7 @@ Claim = (
     | TransactionsClaim
     | CaseClaim
     | SeriesClaim
+    | FalseSealClaim
 )
 CLAIMS: dict[str, type[Claim]] = {
     each.kind: each
@@ -429,5 +450,6 @@ CLAIMS: dict[str, type[Claim]] = {
         TransactionsClaim,
         CaseClaim,
         SeriesClaim,
+        FalseSealClaim,
     )
 }

@@ -45,7 +45,9 @@ from twinledger.proofs.claims import Claim, HeadClaim
 if TYPE_CHECKING:
     from twinledger.proofs.checking import case, history, reads, transactions
     from twinledger.proofs.series import checking as series
+    from twinledger.proofs.series import false_seals
 else:
+    false_seals = deferred("twinledger.proofs.series.false_seals")
     series = deferred("twinledger.proofs.series.checking")
     case = deferred("twinledger.proofs.checking.case")
     history = deferred("twinledger.proofs.checking.history")
@@ -66,6 +68,7 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "transactions": lambda claim, head: reads.check_transactions(claim, head),  # noqa: PLW0108
     "case": lambda claim, head: case.check_case(claim, head),  # noqa: PLW0108
     "series": lambda claim, head: series.check_series(claim, head),  # noqa: PLW0108
+    "false_seal": lambda claim, head: false_seals.check_false_seal(claim, head),  # noqa: PLW0108
 }
 _ORIGIN: Final = re.compile(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?")
 

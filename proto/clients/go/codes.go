@@ -248,7 +248,7 @@ const (
 	ErrContentRepeated Code = "CONTENT_REPEATED"
 	// ErrNotAReader: This identity is not among the readers of the private value or file.
 	ErrNotAReader Code = "NOT_A_READER"
-	// ErrReadersDiffer: You did not name the present readers of the private value or file.
+	// ErrReadersDiffer: You did not name the present readers of the private value, file or series.
 	ErrReadersDiffer Code = "READERS_DIFFER"
 	// ErrBadReaders: The readers are not allowed.
 	ErrBadReaders Code = "BAD_READERS"
@@ -260,6 +260,20 @@ const (
 	ErrPropertyIsPublic Code = "PROPERTY_IS_PUBLIC"
 	// ErrTooMuchContent: The twin has too many private values and files.
 	ErrTooMuchContent Code = "TOO_MUCH_CONTENT"
+	// ErrSeriesIsPrivate: The series is private.
+	ErrSeriesIsPrivate Code = "SERIES_IS_PRIVATE"
+	// ErrSeriesNotBound: The series has no readers for that time.
+	ErrSeriesNotBound Code = "SERIES_NOT_BOUND"
+	// ErrSeriesErased: That period of the private series was erased or has expired.
+	ErrSeriesErased Code = "SERIES_ERASED"
+	// ErrCollectionChanged: The readers, rights or model of a private series changed while it was written.
+	ErrCollectionChanged Code = "COLLECTION_CHANGED"
+	// ErrBadSegment: The segment of private samples is not allowed.
+	ErrBadSegment Code = "BAD_SEGMENT"
+	// ErrBadSeal: The seal does not fit the day's segments and seals.
+	ErrBadSeal Code = "BAD_SEAL"
+	// ErrRuleReadsSeries: A rule would not see the samples of a private series.
+	ErrRuleReadsSeries Code = "RULE_READS_SERIES"
 	// ErrContentMismatch: The bytes are not those that the ledger vouches for.
 	ErrContentMismatch Code = "CONTENT_MISMATCH"
 	// ErrContentUnavailable: No holder can deliver the private value or file now.
@@ -876,12 +890,19 @@ var catalogue = []catalogueEntry{
 	{ErrContentErased, "The private value or file has been erased", "It cannot be brought back; the twin's history says who erased it and when. Set or attach a new one if it is needed.", false},
 	{ErrContentRepeated, "This version of the private value or file is in the ledger already", "To store the same bytes as a new version, set or attach them again.", false},
 	{ErrNotAReader, "This identity is not among the readers of the private value or file", "Ask its owner to share it with you. A new reader gets the newest version and later ones.", false},
-	{ErrReadersDiffer, "You did not name the present readers of the private value or file", "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`.", false},
+	{ErrReadersDiffer, "You did not name the present readers of the private value, file or series", "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`.", false},
 	{ErrBadReaders, "The readers are not allowed", "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property.", false},
 	{ErrReaderLeft, "The reader's member is not in the consortium any more", "Leave that reader out. It gets nothing new, and nobody can make it delete what it has.", false},
 	{ErrPropertyIsPrivate, "The property is private, and cannot be changed in public", "Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values.", false},
 	{ErrPropertyIsPublic, "The property is public, and cannot be private as well", "Use another name, or delete the public property first. Its old values stay in the history for every member.", false},
 	{ErrTooMuchContent, "The twin has too many private values and files", "Use a name again, or use another twin. Erased ones count too.", false},
+	{ErrSeriesIsPrivate, "The series is private", "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0.", false},
+	{ErrSeriesNotBound, "The series has no readers for that time", "Check its name. If the twin was sold or the series erased, its owner names readers again.", false},
+	{ErrSeriesErased, "That period of the private series was erased or has expired", "It cannot be brought back, and takes no late samples. The twin's history says who erased it and when.", false},
+	{ErrCollectionChanged, "The readers, rights or model of a private series changed while it was written", "Nothing was recorded. Send the samples again.", false},
+	{ErrBadSegment, "The segment of private samples is not allowed", "Its samples count in no figure. Ask its author to mend the program that wrote it, and to send them again.", false},
+	{ErrBadSeal, "The seal does not fit the day's segments and seals", "Another seal may have come first. A mirror reads the day again by itself.", false},
+	{ErrRuleReadsSeries, "A rule would not see the samples of a private series", "Nothing was sent. No rule can reject private samples or act on them. If that is what you want, add --ignore-rules, or the option ignore_rules in a program.", false},
 	{ErrContentMismatch, "The bytes are not those that the ledger vouches for", "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed.", false},
 	{ErrContentUnavailable, "No holder can deliver the private value or file now", "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", true},
 	{ErrContentLost, "No member of the consortium has the private value or file any more", "Ask whoever kept a copy to set or attach it again.", false},

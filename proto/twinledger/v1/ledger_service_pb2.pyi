@@ -859,8 +859,11 @@ class StateClaim(google.protobuf.message.Message):
 
     KEYS_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
+    PUBLIC_PART_FIELD_NUMBER: builtins.int
     height: builtins.int
     """The state after this height. Absent: after the newest certified block."""
+    public_part: builtins.bool
+    """Allows a bundle with the totals of a private series, which count only its public samples."""
     @property
     def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
         """The keys (docs/formats, "State"), at most 1,000."""
@@ -870,9 +873,10 @@ class StateClaim(google.protobuf.message.Message):
         *,
         keys: collections.abc.Iterable[builtins.bytes] | None = ...,
         height: builtins.int | None = ...,
+        public_part: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "keys", b"keys"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "keys", b"keys", "public_part", b"public_part"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
 
 global___StateClaim = StateClaim
@@ -1061,6 +1065,38 @@ class SeriesPage(google.protobuf.message.Message):
 global___SeriesPage = SeriesPage
 
 @typing.final
+class FalseSealClaim(google.protobuf.message.Message):
+    """That a seal of a day is false in one private series. Ask the node of a member that disputes it."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    series: builtins.str
+    """The series."""
+    day: builtins.int
+    """The day, counted from 1970."""
+    height: builtins.int
+    """The state after this height. Absent: after the newest certified block."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        day: builtins.int = ...,
+        height: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_height", b"_height", "day", b"day", "height", b"height", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+
+global___FalseSealClaim = FalseSealClaim
+
+@typing.final
 class ProveRequest(google.protobuf.message.Message):
     """Asks for a proof."""
 
@@ -1079,6 +1115,7 @@ class ProveRequest(google.protobuf.message.Message):
     UPDATES_FIELD_NUMBER: builtins.int
     BLOCK_TRANSACTIONS_FIELD_NUMBER: builtins.int
     SERIES_FIELD_NUMBER: builtins.int
+    FALSE_SEAL_FIELD_NUMBER: builtins.int
     TRUSTED_SIZE_FIELD_NUMBER: builtins.int
     UNDER_SIZE_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
@@ -1152,6 +1189,10 @@ class ProveRequest(google.protobuf.message.Message):
         """A private series."""
 
     @property
+    def false_seal(self) -> global___FalseSealClaim:
+        """That a seal is false."""
+
+    @property
     def page(self) -> global___SeriesPage:
         """With `series`: answer with a page."""
 
@@ -1171,6 +1212,7 @@ class ProveRequest(google.protobuf.message.Message):
         updates: global___UpdatesClaim | None = ...,
         block_transactions: global___BlockTransactionsClaim | None = ...,
         series: global___SeriesClaim | None = ...,
+        false_seal: global___FalseSealClaim | None = ...,
         trusted_size: builtins.int = ...,
         under_size: builtins.int = ...,
         min_height: builtins.int = ...,
@@ -1178,9 +1220,9 @@ class ProveRequest(google.protobuf.message.Message):
         with_head: builtins.bool = ...,
         page: global___SeriesPage | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "head", b"head", "history", b"history", "min_height", b"min_height", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series"] | None: ...
+    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "min_height", b"min_height", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series", "false_seal"] | None: ...
 
 global___ProveRequest = ProveRequest
 

@@ -88,9 +88,9 @@ def published_files() -> Iterator[ProofFile]:
         yield ProofFile(each["name"], b64decode(each["file"]), bytes.fromhex(second["chain_id"]))
 
 
-def published_files_2() -> Iterator[tuple[ProofFile, str]]:
-    """Yields the files of docs/formats/bundles-2.json, each with its error or PROVEN."""
-    published = json.loads((FORMATS / "bundles-2.json").read_bytes())
+def published_files_2(name: str = "bundles-2.json") -> Iterator[tuple[ProofFile, str]]:
+    """Yields the files of bundles-2.json or a later one, each with its error or PROVEN."""
+    published = json.loads((FORMATS / name).read_bytes())
     chain_id = bytes.fromhex(published["chain_id"])
     for each in (*published["bundles"], *published["refused"]):
         yield (

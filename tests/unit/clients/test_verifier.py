@@ -24,6 +24,7 @@ from tests.support.proofs.files import (
     released_chains,
 )
 from tests.support.proofs.forgeries import forged
+from tests.support.proofs.holder import tampered
 from tests.support.proofs.machine import machine_files, unsound_cases
 from tests.support.proofs.repairs import repair_files
 from tests.support.proofs.stories import opened_files, random_floats, story, traffic
@@ -71,6 +72,13 @@ def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers
     assert verifiers.agreed(files) == {"PROVEN": len(files)}
     opened = verifiers.agreed(opened_files(story(protocol)))
     assert opened == {"PROVEN": 3, "FILE_DIFFERS": 1, "NO_FILE_PROVEN": 2}
+
+
+def test_private_series_read_alike_also_when_they_are_tampered_with(verifiers: Verifiers):
+    files, verdicts = zip(*published_files_2("bundles-3.json"), strict=True)
+    assert verifiers.agreed(files) == Counter(verdicts)
+    changed = (each for file in files[: verdicts.count("PROVEN")] for each in tampered(file))
+    assert verifiers.agreed(islice(changed, 0, None, by_length(40, 1)))["PROOF_STATE"] > 20
 
 
 def test_cases_read_alike(verifiers: Verifiers):

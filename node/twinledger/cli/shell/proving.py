@@ -12,6 +12,7 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.client import Proof, Question, TrustedHead
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.proofs.wording.phrases import plural
 
 
 def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -64,13 +65,17 @@ def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | No
     if opening := proof.proven.claim.facts.get("opening"):
         secret = "the private value" if "value" in opening else "the file's size, name and hashes"
         click.echo(f"Whoever gets this proof learns {secret}; no erasure takes that back.")
+    if count := proof.proven.claim.facts.get("disclosed"):
+        held = plural(count, "private sample or correction", "private samples or corrections")
+        click.echo(f"Whoever gets this proof learns {held}; no erasure takes that back.")
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.
         chain_id = connection.target.trusted.chain_id.hex()
         check = next_command(Step.VERIFY, proof_file=out, chain_id=chain_id)
     else:
         check = next_command(Step.VERIFY_FROM_HEAD, proof_file=out, head_file=head)
-    click.echo(f"Proven in {out}, {len(proof.raw)} bytes. Check it with: {check}")
+    verdict = "Proven" if proof.proven.is_complete else "Proven IN PART"
+    click.echo(f"{verdict} in {out}, {len(proof.raw)} bytes. Check it with: {check}")
 
 
 def save_proof(proof: Proof, out: Path) -> None:

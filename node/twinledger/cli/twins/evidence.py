@@ -20,6 +20,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import confirm, print_json, wants_json
 from twinledger.cli.shell.proving import save_proof
+from twinledger.client import Proof, Question
 from twinledger.files import platform
 from twinledger.files.extras import missing_extra
 from twinledger.files.user_files import write_new_file
@@ -83,7 +84,7 @@ twinledger twin evidence car-3 --from now-30d --relationship fitted_in --out car
     multiple=True,
     metavar="NAMES",
     help="Properties and series, between commas: soh,motor/speed,desired/limit. [default: all that"
-    " you may read, but no private ones]",
+    " you may read, but no private properties]",
 )
 @click.option(
     "--with-parts", is_flag=True, help="Include the directly related twins, with the same values."
@@ -164,7 +165,11 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
         if not isinstance(missing, LedgerError):
             raise
         raise _no_mirror(missing, request, connection) from error
-    return run_job(connection, files, partial(assemble, request=request))
+
+    def ask(question: Question) -> Proof:
+        return connection.run(lambda ledger: ledger.prove(question))
+
+    return run_job(connection, files, partial(assemble, request=request, ask=ask))
 
 
 def _address_of(request: CaseRequest) -> str:
@@ -209,7 +214,7 @@ def _save(case: Case, out: Path | None) -> Path:
     stem = platform.file_name(stem)
     paths = (Path(f"{stem}-{each}.proof" if each > 1 else f"{stem}.proof") for each in count(1))
     path = next(each for each in paths if not os.path.lexists(each))
-    write_new_file(path, case.proof.raw)
+    write_new_file(path, case.proof.raw, private=case.proof.proven.is_private)
     return path
 
 

@@ -2,8 +2,10 @@
 
 import time
 from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
@@ -14,8 +16,9 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import time_text
-from twinledger.cli.shell.proving import deliver_proof, proof_options
+from twinledger.cli.shell.proving import deliver_proof, proof_options, write_proof
 from twinledger.cli.twins.reading import at_option
+from twinledger.cli.twins.totals import hour_of
 from twinledger.client import (
     Code,
     LedgerError,
@@ -25,6 +28,7 @@ from twinledger.client import (
     TrustedHead,
     proofs,
 )
+from twinledger.inputs.steps import hour_bound
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.escapes import escape_key, escape_path
@@ -43,6 +47,7 @@ twinledger twin prove pump-7 --property flow --out flow.proof --devnet D
 twinledger twin prove pump-7 --file manual.pdf --out manual.proof --devnet D
 twinledger twin prove pump-7 --history --at 108 --out history.proof --devnet D
 twinledger twin prove pump-7 --silent-between 100 108 --out quiet.proof --devnet D
+twinledger twin prove patient-3 --series pulse --from now-2h --out pulse.proof --devnet D
 twinledger twin prove lot-7 --trace --out recall.proof --devnet D
 twinledger twin prove pump-9 --absent --out none.proof --devnet D
 """,
@@ -75,6 +80,28 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     metavar="H1 H2",
     help="Prove that it had no update between the blocks of these two numbers.",
 )
+@click.option("--series", metavar="NAME", help="Prove the samples of this private series.")
+@click.option(
+    "--from",
+    "from_us",
+    callback=hour_of,
+    metavar="TIME",
+    help="With --series: a full hour, such as 2026-12-24T06:00Z, or the hour of now-2h.",
+)
+@click.option(
+    "--to",
+    "to_us",
+    callback=hour_of,
+    metavar="TIME",
+    help="With --series: a full hour, which is excluded. [default: the end of this hour]",
+)
+@click.option(
+    "--false-seal",
+    "sealed",
+    type=click.DateTime(["%Y-%m-%d"]),
+    metavar="DAY",
+    help="With --series: prove that a seal of this day of UTC, such as 2026-12-24, is false.",
+)
 @proof_options
 @with_variables
 @files_options
@@ -91,6 +118,8 @@ def prove(
     out: Path,
     connection: Connection,
     files: Files,
+    series: str | None,
+    **period: Any,
 ) -> None:
     """Writes a file that proves to anyone what the ledger says about a twin.
 
@@ -101,11 +130,18 @@ def prove(
     The nodes prove only recent blocks. An older one is proven from your member's mirror, which
     --dir or --database names; a trial ledger's is found without them.
     """
-    if sum((absent, history, trace, bool(silent), path is not None, file_name is not None)) > 1:
+    named = [each is not None for each in (path, file_name, series)]
+    if sum((absent, history, trace, bool(silent), *named)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
     if silent and at is not None:
         raise click.UsageError("--silent-between names its heights itself")
     height = _height_at(at, path, connection) if isinstance(at, Timestamp) else at
+    if series is not None or any(each is not None for each in period.values()):
+        question = _of_series(twin_id, series, **period)
+        write_proof(
+            replace(question, fields=question.fields | {"height": height}), head, out, connection
+        )
+        return
     if silent:
         question = proofs.silence(twin_id, *silent)
     elif absent:
@@ -123,6 +159,22 @@ def prove(
     trusted = None if head is None else TrustedHead.load(head)
     proof = prove_at_any_age(question, _answer, trusted, connection, files)
     deliver_proof(proof, head, out, connection, _warn_of_older_block(path, proof, at))
+
+
+def _of_series(
+    twin_id: str,
+    series: str | None,
+    from_us: int | None,
+    to_us: int | None,
+    sealed: datetime | None,
+) -> Question:
+    if series and sealed and from_us is None and to_us is None:
+        return proofs.false_seal(twin_id, series, sealed.replace(tzinfo=UTC))
+    if not series or sealed or from_us is None:
+        raise click.UsageError("--series goes with either --from and --to, or --false-seal")
+    if to_us is None:
+        to_us = hour_bound("now", time.time_ns() // 1_000, is_end=True)
+    return proofs.private_series(twin_id, series, Timestamp(from_us), Timestamp(to_us))
 
 
 def _height_at(at: Timestamp, path: str | None, connection: Connection) -> int:

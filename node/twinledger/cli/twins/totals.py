@@ -37,7 +37,10 @@ def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None)
         raise click.BadParameter(error.detail) from error
 
 
-def _hour_of(ctx: click.Context, parameter: click.Parameter, text: str) -> int | None:
+def hour_of(ctx: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
+    """Reads the option --from or --to of a range of whole hours."""
+    if text is None:
+        return None
     if (zone := ctx.params.get("zone")) and (written := iso_time(text)):
         return local_microseconds(written, zone)
     time_us = time_of(ctx, parameter, text)
@@ -58,7 +61,7 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     "--from",
     "from_us",
     required=True,
-    callback=_hour_of,
+    callback=hour_of,
     metavar="TIME",
     help="The beginning: a full hour, such as 2026-12-24T06:00Z, or the hour of now-2h.",
 )
@@ -67,7 +70,7 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     "to_us",
     default="now",
     show_default=True,
-    callback=_hour_of,
+    callback=hour_of,
     metavar="TIME",
     help="The end: a full hour, which is excluded, or the end of the hour of a time like now-2h.",
 )

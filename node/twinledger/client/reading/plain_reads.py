@@ -109,7 +109,7 @@ class PlainReads:
 
     async def state_records(self, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:
         """Does the same for up to 1,000 keys."""
-        request = proofs.state(keys).to_message(0)
+        request = proofs.Question("state", {"keys": keys, "public_part": True}).to_message(0)
         request.settled = True
 
         async def attempt(node: RemoteNode, seconds: float) -> dict[bytes, bytes | None]:

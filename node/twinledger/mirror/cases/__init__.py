@@ -3,5 +3,5 @@
 Read in this order: ``request`` (the question and its answer), ``assembling`` (what comes first when
 room is short), ``draft`` (the growing claim and its size), ``readable`` (the tables, as far as
 the asker may read them), ``scope`` (values and heights), and then the kinds of content:
-``states``, ``totals``, ``events`` and ``related``.
+``states``, ``totals``, ``private_series``, ``events`` and ``related``.
 """

@@ -4,23 +4,30 @@ Each kind of content first gets a share, so that none crowds out the others. Ala
 then take all that they need. Charts get only what is left after that.
 """
 
+import asyncio
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sqlalchemy import Row
 
+from twinledger.client import Proof, Question
 from twinledger.mirror.cases import events
 from twinledger.mirror.cases.draft import Draft, Queue
+from twinledger.mirror.cases.private_series import AskNode, add_private_series
 from twinledger.mirror.cases.related import Related
 from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
 from twinledger.mirror.cases.scope import LARGER, Scope, choose_values
 from twinledger.mirror.cases.states import States, end_height
 from twinledger.mirror.cases.totals import SeriesTotals
+from twinledger.mirror.past import jobs
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
+from twinledger.mirror.proofs import fetching
 from twinledger.mirror.proofs.proving import proof_rights
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.checking.case import MODELS_MAX
@@ -31,7 +38,22 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.records import TwinRecord
 
 
-def assemble(view: View, progress: OnProgress, request: CaseRequest) -> Case:
+async def make_case(
+    mirror: Mirror, identity: str, request: CaseRequest, watcher: jobs.Watcher | None = None
+) -> Case:
+    """Runs `assemble` as a job of a mirror, whose node proves the private series."""
+    loop = asyncio.get_running_loop()
+
+    def ask(question: Question) -> Proof:
+        asking = fetching.from_node(mirror, identity, question)
+        return asyncio.run_coroutine_threadsafe(asking, loop).result(jobs.TIME_LIMIT_S)
+
+    return await jobs.run(mirror, identity, partial(assemble, request=request, ask=ask), watcher)
+
+
+def assemble(
+    view: View, progress: OnProgress, request: CaseRequest, ask: AskNode | None = None
+) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
 
     Raises:
@@ -45,7 +67,7 @@ def assemble(view: View, progress: OnProgress, request: CaseRequest) -> Case:
     draft = Draft(prover.builder, proof_rights(view), max(size - frame - 1, size // 2))
     progress("Choosing the evidence", 0, 0)
     assembly = _Assembly(scope, draft)
-    assembly.fill(progress)
+    assembly.fill(progress, ask)
     progress("Verifying the file", 0, 0)
     proof = prover.bundle(draft.claim(request.twin_id))
     choices, left_out = dict.fromkeys(assembly.choices()), dict.fromkeys(assembly.omissions())
@@ -75,7 +97,7 @@ class _Assembly:
         self._fittings = related.fitting_queue(draft, ())
         self._models: dict[str, bool] = {}
 
-    def fill(self, progress: OnProgress) -> None:
+    def fill(self, progress: OnProgress, ask: AskNode | None) -> None:
         """Adds everything that fits, the most important first."""
         draft, room = self._draft, self._draft.room
         self._states.add_ends(room // 5)
@@ -98,6 +120,7 @@ class _Assembly:
         for queue in (self._alarms, self._orders, self._closings, self._ownership):
             progress("Choosing the evidence", 0, 0)
             queue.fill(draft, draft.room)
+        add_private_series(self._scope, draft, ask, draft.room * 7 // 8)
         for series in self._series:
             series.add_rest()
         for queue in (self._parts, self._creation):

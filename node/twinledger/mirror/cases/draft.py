@@ -24,6 +24,8 @@ from twinledger.proofs.claims import (
 from twinledger.proofs.visibility import ProofVisibility
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.effects import EffectRecord
+from twinledger.twins.private.bindings import find_private_twin
+from twinledger.twins.state_keys import series_leaf_key
 
 Item = TypeVar("Item")
 
@@ -103,7 +105,10 @@ class Draft:
         """Returns a twin's record with those leaves that exist, are readable and are kept."""
         twin = TwinId(twin_id)
         self._rights.require_twin(twin)
-        readable = self._rights.readable_keys(twin, [key.encode() for key in keys])
+        # The leaf of a private series has its last public sample, which would pass for the latest.
+        private = find_private_twin(self._rights.visibility.state, twin)
+        stale = set(map(series_leaf_key, private.series if private else ()))
+        readable = self._rights.readable_keys(twin, [it.encode() for it in keys if it not in stale])
         piece = self._state(height)
         for part in parts_claim(self._builder, {twin: readable}, height).twins:
             piece[Slot("twin", height, twin)] = replace(part, leaves=())
@@ -119,6 +124,11 @@ class Draft:
         self._rights.require_no_neighbour(claim)
         values = {Slot("value", height, key=each.key): each for each in claim.values}
         return self._state(height) | values
+
+    def series(self, height: int, name: str, claim: Any) -> Piece:
+        """Returns a node's claim of a private series after a block, under the draft's head."""
+        state = replace(claim.state, block=self._builder.block(height))
+        return {Slot("private", height, name): replace(claim, state=state)}
 
     def header(self, height: int) -> Piece:
         """Returns a block without receipts, which proves its time."""
@@ -172,7 +182,8 @@ class Draft:
             BlockReceipts(each.block, tuple(receipts[slot.height]))
             for slot, each in self.records("block")
         )
-        return CaseClaim(twin_id, tuple(states), tuple(blocks))
+        private = (each for _, each in self.records("private"))
+        return CaseClaim(twin_id, tuple(states), tuple(blocks), tuple(private))
 
 
 def size_of(record: Any) -> int:

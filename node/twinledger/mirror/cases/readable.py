@@ -17,6 +17,7 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.private.bindings import find_private_twin
 from twinledger.twins.series.totals import TotalsKey
 
 BLOCKS: Final = schema.blocks.c
@@ -33,7 +34,7 @@ _WRITTEN: Final = func.coalesce(_CHANGES.copied_at_height, _CHANGES.height).labe
 
 
 def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
-    """Returns the keys of all properties and series that some twins have or had, but no private."""
+    """Returns the keys of all series and public properties that some twins have or had."""
     ids, series = schema.series_ids.c, schema.series.c
     is_property = _CHANGES.key.startswith("reported/") | _CHANGES.key.startswith("desired/")
     query = union(
@@ -42,7 +43,22 @@ def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
         select(series.twin_id, SERIES_PREFIX + series.name).where(series.twin_id.in_(twin_ids)),
     )
     reads = view.visibility.reads_leaf
-    return sorted({key for twin_id, key in view.rows(query) if reads(twin_id, key.encode())})
+    public = {key for twin_id, key in view.rows(query) if reads(twin_id, key.encode())}
+    return sorted(public | {key for each in twin_ids for key in private_series_keys(view, each)})
+
+
+def private_series_keys(view: View, twin_id: str) -> list[str]:
+    """Returns the keys of those private series of a twin that its access rules do not hide."""
+    twin, reads = find_private_twin(view.state, twin_id), view.visibility.reads_series
+    return [
+        SERIES_PREFIX + it for it in (twin.series if twin else ()) if reads(TwinId(twin_id), it)
+    ]
+
+
+def earliest_us(view: View, twin_id: TwinId, series: str) -> list[int]:
+    """Returns the time of a series' first public sample, if it has any."""
+    query = select(schema.series.c.earliest_us).filter_by(twin_id=twin_id, name=series)
+    return [it for (it,) in view.rows(query) if view.visibility.reads_series(twin_id, series)]
 
 
 def private_paths(view: View, twin_id: TwinId) -> list[str]:

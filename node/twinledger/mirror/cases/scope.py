@@ -37,6 +37,7 @@ class Scope:
         newest: The newest height that can be proven.
         keys: The chosen keys, of the twin or of its parts.
         own_keys: Those of them that the twin has or had, and that the asker may read there.
+        private_series: The names of the twin's chosen private series, which are no `own_keys`.
         links: The source and the key of each relationship with a part or a work order.
         choices: As in `CaseNotes`.
         left_out: As in `CaseNotes`.
@@ -47,6 +48,7 @@ class Scope:
     newest: int
     keys: list[str] = field(default_factory=list)
     own_keys: list[str] = field(default_factory=list)
+    private_series: list[str] = field(default_factory=list)
     links: set[tuple[str, str]] = field(default_factory=set)
     choices: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
@@ -159,7 +161,12 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
         scope.left_out.append(
             f"The private value of {named(once_public)}, but NOT its earlier public ones. {advice}"
         )
-    scope.keys, scope.own_keys = chosen, [each for each in chosen if each in own]
+    series = readable.private_series_keys(scope.view, scope.twin_id)
+    scope.keys, scope.own_keys = chosen, [it for it in chosen if it in own and it not in series]
+    scope.private_series = [short_name(each) for each in chosen if each in series]
+    of_parts = {key for it in part_ids for key in readable.private_series_keys(scope.view, it)}
+    if keys := [each for each in chosen if each in of_parts]:
+        scope.left_out.append(f"{named(keys)} of some related twins: private.")
 
 
 def _private_keys(scope: Scope) -> list[str]:

@@ -45,7 +45,7 @@ async def first(mirror: Mirror, identity: str, attempts: Sequence[Attempt]) -> P
     sources = [
         (attempt, source)
         for attempt in attempts
-        for source in ((_from_node, _from_archive) if attempt.is_preferred else (_from_node,))
+        for source in ((from_node, _from_archive) if attempt.is_preferred else (from_node,))
     ]
     # One value of the state goes before a transaction, which discloses all that it wrote.
     remaining = sorted(attempts, key=lambda attempt: attempt.question.kind != "property")
@@ -55,7 +55,7 @@ async def first(mirror: Mirror, identity: str, attempts: Sequence[Attempt]) -> P
         try:
             proof = await source(mirror, identity, attempt.question)
         except LedgerError as error:
-            if error.code not in _LACKING:
+            if error.code not in _LACKING or attempt.question.kind == "series":
                 raise
             if source is _from_archive:
                 refusals.setdefault(error.code, error)
@@ -68,7 +68,8 @@ async def first(mirror: Mirror, identity: str, attempts: Sequence[Attempt]) -> P
     raise next((refusals[code] for code in _LACKING if code in refusals), missing)
 
 
-async def _from_node(mirror: Mirror, identity: str, question: Question) -> Proof:
+async def from_node(mirror: Mirror, identity: str, question: Question) -> Proof:
+    """Returns the node's verified proof, when it is an identity's turn."""
     async with mirror.at_node(identity) as ledger:
         try:
             return await ledger.prove(question, timeout_seconds=FETCHING_S)

@@ -19,9 +19,10 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 from sqlalchemy import Row, select
 
-from twinledger.client import Proof, proofs
+from twinledger.client import Proof, Question, proofs
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing, fetching
 from twinledger.mirror.proofs.fetching import Attempt
@@ -32,11 +33,15 @@ from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import approvals
 from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim
+from twinledger.proofs.claims import PartsClaim, PropertyClaim, SeriesClaim, StateClaim, TwinClaim
+from twinledger.proofs.series.checking import disclosed_bindings
+from twinledger.proofs.series.gaps import only_by_period
+from twinledger.proofs.series.scope import Scope
 from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
 from twinledger.twins.approvals import approval_key
+from twinledger.twins.private.bindings import find_private_series
 from twinledger.twins.series.range_totals import covering_keys
 
 Answer = TypeVar("Answer")
@@ -107,6 +112,17 @@ async def prove_totals(
 ) -> Proof:
     """Returns the proof of a series' totals from one full hour until before another."""
     return await _prove(mirror, identity, _totals, twin_id, series, from_us, to_us, hourly)
+
+
+async def prove_series(
+    mirror: Mirror, identity: str, twin_id: str, series: str, from_us: int, to_us: int, detail: str
+) -> Proof:
+    """Returns the proof of a private series, as far as the identity is one of its readers."""
+
+    def plan(view: View) -> list[Attempt]:
+        return [series_attempt(view, twin_id, series, Scope(from_us, to_us, detail), view.height)]
+
+    return await _prove(mirror, identity, plan)
 
 
 async def prove_transaction(mirror: Mirror, identity: str, transaction_id: bytes) -> Proof:
@@ -182,6 +198,28 @@ def proof_rights(view: View) -> ProofVisibility:
     return ProofVisibility(view.visibility, block_at)
 
 
+def series_attempt(view: View, twin_id: str, series: str, scope: Scope, height: int) -> Attempt:
+    """Returns the attempt to prove a private series, with only the bindings of a view's reader.
+
+    Raises:
+        LedgerError: SERIES_IS_PRIVATE or SERIES_ERASED if there are none; ACCESS_DENIED.
+    """
+    hidden = proof_rights(view).hidden_bindings(view.twin(twin_id).twin_id, series)
+    record = find_private_series(view.state, twin_id, series)
+    bindings, header = record.bindings if record else (), comparing.header_at(view, height)
+    if len(hidden) == len(bindings):
+        code = Code.SERIES_ERASED if all(it.erased for it in bindings) else Code.SERIES_IS_PRIVATE
+        raise LedgerError(code, f"{series} of {twin_id}")
+
+    def check(claim: SeriesClaim) -> None:
+        comparing.require_header(claim.state.block, header)
+        leaks = disclosed_bindings(claim) & hidden
+        comparing.require_equal(leaks, set(), f"the readers of {series} of {twin_id}")
+
+    fields = {"twin_id": twin_id, "series": series, **scope._asdict(), "height": height}
+    return Attempt(Question("series", fields | {"without_bindings": sorted(hidden)}), check)
+
+
 def _value(
     view: View, twin_id: str, key: str, version: int | None, time_us: int | None, with_author: bool
 ) -> list[Attempt]:
@@ -191,6 +229,9 @@ def _value(
         raise LedgerError(Code.BAD_REQUEST, "a command is proven by its update")
     kind.check_name(key.partition("/")[2])
     rights.require_leaf(twin.twin_id, key.encode())
+    series = key.partition("/")[2]
+    if kind is state_kinds.SERIES and find_private_series(view.state, twin_id, series):
+        return _private_sample(view, twin_id, series, version, time_us)
     if version is None:
         current = comparing.current_leaf(view, twin_id, key)
         attempts = [_leaf(view, rights, twin_id, key, view.height, current)]
@@ -200,6 +241,21 @@ def _value(
     if kind is state_kinds.SERIES:
         return _sample(view, twin_id, key, version, time_us, with_author)
     return _written(view, twin_id, key, version, with_author)
+
+
+def _private_sample(
+    view: View, twin_id: str, series: str, version: int | None, time_us: int | None
+) -> list[Attempt]:
+    """Returns the attempt to prove the hour of a private sample, or the update of a public one."""
+    if version:
+        with suppress_codes(Code.PROPERTY_NOT_FOUND):
+            _sample(view, twin_id, f"telemetry/{series}", version, time_us, with_author=True)
+            return _update(view, twin_id, version)
+    if time_us is None:
+        raise only_by_period(twin_id, series)
+    from_us = time_us - time_us % HOUR_US
+    hour = Scope(from_us, from_us + HOUR_US, "samples")
+    return [series_attempt(view, twin_id, series, hour, view.height)]
 
 
 def _written(view: View, twin_id: str, key: str, version: int, insists: bool) -> list[Attempt]:
@@ -341,7 +397,9 @@ def _block(view: View, height: int) -> list[Attempt]:
 def _totals(
     view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
 ) -> list[Attempt]:
-    view.twin(twin_id)
+    if find_private_series(view.state, view.twin(twin_id).twin_id, series):
+        scope = Scope(from_us, to_us, "hours" if hourly else "totals")
+        return [series_attempt(view, twin_id, series, scope, view.height)]
     keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), proof_rights(view)
     for key in keys:
         rights.require_state(key.encode())

@@ -214,7 +214,7 @@ class LedgerService:
             except LedgerError:
                 is_old = True
         read = partial(self._proven, request, caller, is_old)
-        if self.series and request.HasField("series"):
+        if self.series and request.WhichOneof("claim") in ("series", "false_seal"):
             return await self.series.run(caller, read)
         if request.HasField("twin") and request.under_size and not request.with_head:
             height = self.chain.applied_height

@@ -135,7 +135,7 @@ class Proving:
     ) -> pb.ProveResponse:
         permitted = self._permitted(under_size, certificate, reader, caller)
         if files is not None:
-            if request.HasField("page"):
+            if request.HasField("page") and request.HasField("series"):
                 return series_page(permitted, files, request)
             permitted = replace(permitted, source=files)
         kind = request.WhichOneof("claim") or ""

@@ -11,7 +11,7 @@ from fastapi import APIRouter, Path, Query, Response
 from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import to_json, value_to_json
-from twinledger.mirror.cases.assembling import assemble
+from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import (
     KILOBYTES,
     KILOBYTES_MAX,
@@ -19,7 +19,6 @@ from twinledger.mirror.cases.request import (
     CaseNotes,
     CaseRequest,
 )
-from twinledger.mirror.past import jobs
 from twinledger.mirror.past.advice import not_in_archive
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
@@ -268,8 +267,7 @@ async def get_evidence(
     from_us, to_us = time_of("from", start), time_of("to", to)
     names, links = split_names(values or ()), split_names(relationship or ())
     request = CaseRequest(twin, from_us, to_us, names, with_parts, links, max_kb)
-    work = partial(assemble, request=request)
-    case = await jobs.run(asker.mirror, asker.identity, work)
+    case = await make_case(asker.mirror, asker.identity, request)
     proof = case.proof if options.wanted else None
     response = await options.proven(case.notes, case.file_stem, proof)
     if options.as_file:

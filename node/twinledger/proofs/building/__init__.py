@@ -5,5 +5,6 @@ It never touches a database itself, and nothing that verifies a bundle imports i
 Read in this order: ``sources`` (the interfaces that it reads from), ``builder`` (the bundle, and
 claims about heads and twins), ``change_paths`` (which changes of the witnesses a bundle includes),
 ``histories`` (passports and receipts), ``reads`` (the claims behind proven reads),
-``series`` (private series), ``permitted_claims`` (those that a caller may have).
+``series`` and ``false_seals`` (private series),
+``permitted_claims`` (those that a caller may have).
 """

@@ -1,6 +1,6 @@
 """Builds the claims that callers request, as far as each may have them, in nodes and mirrors."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from twinledger.ledger import names
@@ -10,11 +10,16 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.false_seals import false_seal_claim
 from twinledger.proofs.building.histories import history_claim, transaction_claim
 from twinledger.proofs.building.series import SeriesDraft, SeriesSource
 from twinledger.proofs.claims import Claim
+from twinledger.proofs.series.gaps import only_by_period
 from twinledger.proofs.series.scope import Scope
 from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
+from twinledger.twins.private.bindings import find_private_series
+from twinledger.twins.series.totals import TOTALS
+from twinledger.twins.state_keys import series_leaf_key
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TRANSACTION_ID_BYTES: Final = 32
@@ -59,6 +64,8 @@ class PermittedClaims:
         """Returns the claim of one property or relationship, or of its absence."""
         twin_id, key = self._twin(request.twin_id), request.key.encode()
         self.visibility.require_leaf(twin_id, key)
+        if request.key.startswith(series_leaf_key("")):
+            self._require_public([(twin_id, request.key.partition("/")[2])], request)
         claim = self.builder.property_claim(twin_id, key, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
@@ -113,6 +120,10 @@ class PermittedClaims:
         """Returns the claim of values of the state."""
         for key in _bounded(request.keys):
             self.visibility.require_state(key)
+        totals = {key.rpartition(b"/")[0] for key in request.keys if key.startswith(TOTALS)}
+        texts = (key[len(TOTALS) :].decode(errors="replace") for key in totals)
+        if not request.public_part:
+            self._require_public([each.partition("/")[::2] for each in texts], request)
         claim = read_builder.state_claim(self.builder, request.keys, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
@@ -157,12 +168,25 @@ class PermittedClaims:
         scope = Scope(request.from_us, request.to_us, request.detail)
         return draft.claim(scope, hidden, with_public=not request.without_public)
 
-    def _draft(self, request: pb.SeriesClaim) -> tuple[SeriesDraft, set[int]]:
+    def false_seal(self, request: pb.FalseSealClaim) -> Claim:
+        """Returns the claim that a seal is false in a binding that the caller may read."""
+        draft, hidden = self._draft(request)
+        return false_seal_claim(draft, request.day, hidden)
+
+    def _draft(self, request: pb.SeriesClaim | pb.FalseSealClaim) -> tuple[SeriesDraft, set[int]]:
         name = self._twin(request.twin_id), names.path(request.series, PATH_DEPTH_MAX)
         hidden, state = self.visibility.hidden_bindings(*name), self.visibility.visibility.state
         if self.source is None:
             raise LedgerError(Code.SERIES_IS_PRIVATE, "only a reader's node proves its samples")
         return SeriesDraft(self.builder, self.source, state, name, _height(request)), hidden
+
+    def _require_public(self, named: Iterable[tuple[str, str]], request: Any) -> None:
+        """Refuses a file that would pass for all of a private series. Bare claims serve reads."""
+        for twin_id, series in () if self.builder.under_size else named:
+            record = find_private_series(self.visibility.visibility.state, twin_id, series)
+            height = _height(request)
+            if record and (height is None or record.bindings[0].begun <= height):
+                raise only_by_period(twin_id, series)
 
     def _twin(self, text: str) -> TwinId:
         twin_id = names.twin_id(text)
@@ -184,6 +208,7 @@ _MAKERS: Final[dict[str, Callable[[PermittedClaims, Any], Claim]]] = {
     "updates": PermittedClaims.updates,
     "block_transactions": PermittedClaims.block_transactions,
     "series": PermittedClaims.series,
+    "false_seal": PermittedClaims.false_seal,
 }
 
 

@@ -91,6 +91,7 @@ class SeriesDraft:
     Attributes:
         record: The series' record.
         number: Its twin's number.
+        bytes_max: The most that it may gather.
     """
 
     def __init__(
@@ -110,6 +111,7 @@ class SeriesDraft:
         self._height, (self._twin_id, series) = builder.certified(height), name
         self._values: dict[bytes, ValueProof] = {}
         self._judges: dict[str, Judge] = {}
+        self.bytes_max = MAX_BYTES
         self._size = self._files = 0
         self._name, key = f"{series} of {self._twin_id}", bindings.private_leaf_key(series)
         self._parts = parts_claim(builder, {self._twin_id: [key.encode()]}, self._height)
@@ -136,7 +138,7 @@ class SeriesDraft:
         """Adds a value of the state, or its absence, to the claim, and returns it."""
         entry = self._chain.state(key, self._height)
         self._values[key] = proof = ValueProof(key, entry.value, entry.proof.encode())
-        self._spend([proof.proof, entry.value or b""])
+        self.spend([proof.proof, entry.value or b""])
         return entry.value or b""
 
     def claim(self, scope: Scope, hidden: Container[int], *, with_public: bool) -> SeriesClaim:
@@ -208,7 +210,7 @@ class SeriesDraft:
         """Returns the segments after a seal; None unless they lead to the day's digest."""
         after = seal.segments if seal else 0
         entries = self.source.entries(scope.collection, scope.day, after)[: record.segments - after]
-        links = self._spend([each.link for each in entries])
+        links = self.spend([each.link for each in entries])
         try:
             checked_links(record, seal, b"".join(links))
         except LedgerError:
@@ -220,7 +222,7 @@ class SeriesDraft:
         self._files += 1
         file = self.source.open(scope.collection, scope.day, entry)
         items = [tree.CUT + entry.root] if file is None else file.excerpt(keys, lambda _: True)
-        return SegmentProof(entry.details, self._spend(items))
+        return SegmentProof(entry.details, self.spend(items))
 
     def _judged(
         self, scope: DayScope, entry: SegmentEntry, keys: list[int]
@@ -256,11 +258,13 @@ class SeriesDraft:
                 wanted += [span.slot | DAY_PART] if is_summed else span.keys(day)
                 wanted.append(span.slot | OMITTED_PART)
             items = [] if seal is None else seal.excerpt(wanted, shows_body)
-            yield replace(proof, excerpt=self._spend(items))
+            yield replace(proof, excerpt=self.spend(items))
 
-    def _spend(self, items: list[bytes]) -> tuple[bytes, ...]:
+    def spend(self, items: list[bytes]) -> tuple[bytes, ...]:
+        """Counts bytes against the limits, and returns them. Raises PROOF_TOO_LARGE."""
         self._size += sum(map(len, items))
-        if self._size > MAX_BYTES or self._files > _FILES_MAX or len(self._values) > _VALUES_MAX:
+        is_long = self._files > _FILES_MAX or len(self._values) > _VALUES_MAX
+        if is_long or self._size > self.bytes_max:
             detail = f"ask for a shorter period of {self._name}, or wait until its days are sealed"
             raise LedgerError(Code.PROOF_TOO_LARGE, detail)
         return tuple(items)

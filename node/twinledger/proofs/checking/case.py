@@ -40,6 +40,9 @@ from twinledger.proofs.claims import (
     StateClaim,
     ValueProof,
 )
+from twinledger.proofs.series import wording as series_wording
+from twinledger.proofs.series.checking import read_series
+from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.wording.case import case_limits, case_statements
 from twinledger.proofs.wording.disclosure import disclosure
 from twinledger.proofs.wording.summaries import models_in
@@ -70,7 +73,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         for each in claim.states[-1].values:
             check_value(state_headers[-1], each)
         models, series = _records(claim.states[-1])
-    meanings = _Meanings(models)
+    meanings, private = _Meanings(models), _private_series(claim, head)
     with errors_as(Code.PROOF_TRANSACTION):
         check_ascending([each.height for each in block_headers])
         happenings = [
@@ -90,10 +93,24 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             "model_labels": {key: _label(each.labels) for key, each in models.items()},
             **timeline_and_links(claim.id, happenings, states, series),
         }
+        if private:
+            facts["private_series"] = [each.to_json() for each in private]
+            facts["complete"] = all(each.is_complete for each in private)
         facts["discloses"] = list(disclosure(claim, facts, [it.applied for it in happenings]))
-    newest = max((*state_headers, *block_headers), key=lambda each: each.height)
-    limits = (*case_limits(facts), TRUTH_NOT_PROVEN)
+    headers = (*state_headers, *block_headers, *[each.header for each in private])
+    newest = max(headers, key=lambda each: each.height)
+    of_private = [text for each in private for text in series_wording.limits(each)]
+    limits = tuple(dict.fromkeys((*case_limits(facts), *of_private, TRUTH_NOT_PROVEN)))
     return CheckedClaim(newest, tuple(case_statements(facts)), limits, facts)
+
+
+def _private_series(claim: CaseClaim, head: Checkpoint) -> list[ProvenSeries]:
+    private = [read_series(each, head) for each in claim.private]
+    with errors_as(Code.PROOF_STATE):
+        check_ascending([each.record.name for each in private])
+    if any(each.twin_id != claim.id for each in private):
+        raise LedgerError(Code.PROOF_STATE, "it has a private series of another twin")
+    return private
 
 
 def _check_form(claim: CaseClaim, headers: Sequence[BlockHeader]) -> None:

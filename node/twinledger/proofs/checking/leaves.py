@@ -46,6 +46,10 @@ def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
     naming = _naming(leaf.key)
     if leaf.key.startswith(state_kinds.CONTENT.prefix):
         fields |= _content_fields(leaf)
+    if leaf.key.startswith(state_kinds.PRIVATE_SERIES.prefix):
+        with errors_as(Code.PROOF_PROPERTY):
+            _, series = state_kinds.read_leaf("", leaf.key, leaf.record)
+        fields["bindings"] = record_to_json(series)["bindings"]
     # The naming stands first, and no field of the record replaces it.
     return {**naming, **fields, **naming, "origin": _origin_json(origin)}
 
@@ -83,8 +87,8 @@ def _naming(leaf_key: bytes) -> dict[str, Any]:
     if kind is state_kinds.RELATIONSHIP:
         name, _, target = rest.partition("/")
         return {"name": name, "target": target}
-    if kind is state_kinds.SERIES:
-        return {"name": rest}
+    if kind in (state_kinds.SERIES, state_kinds.PRIVATE_SERIES):
+        return {"name": key.partition("telemetry/")[2]}
     if kind is state_kinds.CONTENT:
         return {"path": rest}
     if kind is state_kinds.COMMAND:

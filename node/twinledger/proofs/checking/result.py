@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import Certificate, WitnessSet, member_of
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 else:
     overviews = deferred("twinledger.proofs.wording.overviews")
     summaries = deferred("twinledger.proofs.wording.summaries")
+
+_ONLY_PUBLIC: Final = "That there are no further, private samples: those need a proof of their own."
 
 
 @frozen
@@ -67,6 +69,16 @@ class Proven:
     def kind(self) -> str:
         """The kind of the claim."""
         return self.disclosed.kind
+
+    @property
+    def is_complete(self) -> bool:
+        """False if a private series in it has a gap or a disputed seal."""
+        return bool(self.claim.facts.get("complete", True))
+
+    @property
+    def is_private(self) -> bool:
+        """Whether it discloses something of a private value, file or series."""
+        return not self.claim.facts.keys().isdisjoint(("opening", "disclosed", "private_series"))
 
     @property
     def witnesses(self) -> int:
@@ -136,11 +148,23 @@ class Proven:
         who = "other companies" if "approval" in self.claim.facts else "the companies"
         return (
             *self.claim.not_proven,
+            *[_ONLY_PUBLIC] * self._counts_public_samples,
             f"That {who} approve of it: their servers sign automatically what is recorded.",
             "That this is still the newest: values, and the list of companies, may have changed.",
             "That the times are exact: they are in UTC, by the clocks of the companies' servers.",
             f"Anything at all, if {self._conspiracy} or more of the companies signed falsely.",
         )
+
+    @property
+    def _counts_public_samples(self) -> bool:
+        """Whether it has figures of a series, and cannot show that the series is not private."""
+        facts = self.claim.facts
+        if self.kind in ("parts", "case"):
+            twins = [twin for each in facts.get("states", [facts]) for twin in each["twins"]]
+            return any(each.get("series") for each in (facts, *twins))
+        if self.kind == "property":
+            return bool(facts["key"].startswith("telemetry/"))
+        return self.kind == "silence" or (self.kind == "state" and "totals" in facts)
 
     @property
     def _epoch(self) -> tuple[str, ...]:
@@ -163,10 +187,10 @@ class Proven:
         return max(1, 2 * self.quorum - len(self.witness_set.seats))
 
     def as_json(self) -> dict[str, Any]:
-        """Returns the result as a JSON object."""
+        """Returns the result as a JSON object. With a gap, `proven` is false."""
         head, summary = self.certificate.checkpoint, self.summary
         return {
-            "proven": True,
+            "proven": self.is_complete,
             "overview": list(overviews.overview(summary, self.disclosed, self.claim.facts)),
             "summary": list(summary),
             "kind": self.kind,

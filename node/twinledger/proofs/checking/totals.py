@@ -104,7 +104,9 @@ def _correction(
     return (hour.period.from_us, correction.version), correction
 
 
-def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[CanonicalValue]) -> int:
+def check_samples(
+    claim: Claim | ProvenTotals, times_us: Sequence[int], values: Sequence[CanonicalValue]
+) -> int:
     """Checks that the samples in a verified claim's range are exactly those that were recorded.
 
     They must be corrected as on the ledger, and within each hour in the order of recording.
@@ -115,7 +117,7 @@ def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[Canoni
     Raises:
         LedgerError: SAMPLES_DIFFER, naming the hours; NO_HOURLY_TOTALS.
     """
-    totals = totals_in(claim)
+    totals = claim if isinstance(claim, ProvenTotals) else totals_in(claim)
     if totals is None or any(p.count and p.to_us - p.from_us > HOUR_US for p in totals.periods):
         raise LedgerError(Code.NO_HOURLY_TOTALS)
     recorded = {it.from_us: it for it in totals.periods if it.count or it.digest}
@@ -142,7 +144,11 @@ def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[Canoni
 
 
 def order_of_recording(
-    claim: Claim, times_us: Sequence[int], values: Sequence[CanonicalValue], *, drops_repeats: bool
+    claim: Claim | ProvenTotals,
+    times_us: Sequence[int],
+    values: Sequence[CanonicalValue],
+    *,
+    drops_repeats: bool,
 ) -> tuple[list[int], int]:
     """Puts each hour's samples in the order that fits its digest, if sorting them by time does.
 
@@ -151,7 +157,7 @@ def order_of_recording(
     Returns:
         The indexes of the samples for `check_samples`, and the number of hours that were changed.
     """
-    totals = totals_in(claim)
+    totals = claim if isinstance(claim, ProvenTotals) else totals_in(claim)
     digests = {each.from_us: each.digest for each in totals.periods if each.count} if totals else {}
     hours: dict[int, list[int]] = {}
     for index, time_us in enumerate(times_us):

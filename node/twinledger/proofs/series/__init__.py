@@ -2,5 +2,5 @@
 
 Read in this order: ``gaps`` (what an answer lacks), ``result`` (what a proof shows), ``scope`` (the
 keys of a period), ``excerpts`` (one day's seal and segments), ``checking`` (the whole claim),
-``wording``. The builder is ``proofs.building.series``.
+``false_seals``, ``wording``. The builder is ``proofs.building.series``.
 """

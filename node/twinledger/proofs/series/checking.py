@@ -12,7 +12,7 @@ from typing import Any, Final
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -94,8 +94,11 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
     """
     records, scope = Records(claim.state, head), Scope(claim.from_us, claim.to_us, claim.detail)
     gaps: list[Gap] = []
-    with errors_as(Code.PROOF_STATE):
+    try:
         scope.check()
+    except LedgerError:
+        raise LedgerError(Code.PROOF_STATE, "its period or detail is wrong") from None
+    with errors_as(Code.PROOF_STATE):
         spans = _disclosed_spans(claim, scope.spans(records.series, claim.state.number), gaps)
         public = list(_public_totals(records, scope, gaps))
         contents = _contents(claim, records, scope, spans, gaps)
@@ -106,22 +109,30 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
                 tally.add(content, group)
         totals, hours = tally.totals()
     authors = {name for day in contents for it in day.origins.values() for name in it.authors}
+    lacking = merged(gaps + [each for day in contents for each in day.gaps])
     return ProvenSeries(
         header=records.header,
         twin_id=records.twin_id,
         record=records.series,
         detail=claim.detail,
-        totals=totals,
+        totals=replace(totals, gaps=lacking),
         hours=hours,
         samples=tuple([it for _, hour in sorted(tally.samples.items()) for it in hour]),
         corrections=tuple(tally.corrections),
         authors=tuple(sorted(authors)),
         seals=tuple([each for day in contents for each in day.seals]),
-        gaps=merged(gaps + [each for day in contents for each in day.gaps]),
+        gaps=lacking,
         public=sum(each.count for each in public),
         disclosed=sum(each.disclosed for each in contents),
         leaves={each.day: dict(each.leaves) for each in contents},
     )
+
+
+def disclosed_bindings(claim: SeriesClaim) -> set[int]:
+    """Returns the numbers of the bindings of which a checked claim can show anything."""
+    scope = Scope(claim.from_us, claim.to_us, claim.detail)
+    spans = scope.spans(Records(claim.state, None).series, claim.state.number)
+    return {each.number for each in _disclosed_spans(claim, spans, [])}
 
 
 def _disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) -> list[Span]:

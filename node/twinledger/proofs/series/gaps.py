@@ -7,7 +7,7 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -106,6 +106,12 @@ def merged(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
         else:
             result.append(gap)
     return tuple(sorted(result, key=lambda each: each.from_us))
+
+
+def only_by_period(twin_id: str, series: str) -> LedgerError:
+    """Returns the refusal to prove a series' public part, which would pass for all of it."""
+    detail = f"{series} of {twin_id} is proven only for a period of whole hours, by a reader"
+    return LedgerError(Code.SERIES_IS_PRIVATE, detail)
 
 
 def _cause(gap: Gap) -> tuple[str, str, str, bool]:

@@ -7,10 +7,11 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.checking.totals import LIMITS
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.wording import totals as totals_wording
-from twinledger.proofs.wording.phrases import moment, name, names, plural, some
+from twinledger.proofs.wording.phrases import day, moment, name, names, plural, some
 
 if TYPE_CHECKING:
     from twinledger.proofs.series.result import ProvenSeries
@@ -35,25 +36,29 @@ def limits(series: ProvenSeries) -> tuple[str, ...]:
     return (*[text for text, holds in conditional.items() if holds], TRUTH_NOT_PROVEN, *LIMITS[1:])
 
 
-def series_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator[str]:
+def totals_of(facts: dict[str, Any]) -> dict[str, Any]:
+    """Returns the totals among any proof's facts, complete or not; empty if there are none."""
+    return dict(facts.get("totals") or facts.get("partial_totals", {}))
+
+
+def series_sentences(facts: dict[str, Any]) -> Iterator[str]:
     """Yields the figures, the gaps, whose word they are, and the corrections."""
-    totals = facts["totals" if facts["complete"] else "partial_totals"]
-    yield main_sentence(header, facts)
+    yield main_sentence(facts)
     yield from totals_wording.file_sentences(facts)
     for gap in facts["gaps"]:
         yield f"GAP: {gap['sentence']}"
     yield from source_sentences(facts)
     if facts["disclosed"]:
-        held = plural(facts["disclosed"], "sample or correction", "samples or corrections")
+        held = entries_phrase(facts["disclosed"])
         yield f"The series is private, and whoever has this file can read {held} in it."
     else:
         yield "The series is private. This file holds totals, and no list of samples."
-    yield from totals_wording.correction_sentences(totals)
+    yield from totals_wording.correction_sentences(totals_of(facts))
 
 
-def main_sentence(header: BlockHeader, facts: dict[str, Any]) -> str:
+def main_sentence(facts: dict[str, Any]) -> str:
     """Returns the figures, after a warning if they are not those of the whole period."""
-    when = f"{moment(header.time_us)} (block {header.height})"
+    when = f"{moment(facts['time_us'])} (block {facts['height']})"
     if facts["complete"]:
         phrase = totals_wording.figures_phrase(totals := facts["totals"])
         return f"On {when} the ledger had recorded {phrase}. {totals_wording.corrected(totals)}"
@@ -76,7 +81,42 @@ def source_sentences(facts: dict[str, Any]) -> Iterator[str]:
         who = (names(vouchers) or "NOBODY") + (" ALONE" if len(vouchers) == 1 else "")
         yield f"The figures of {plural(len(sealed), 'sealed day')} are the word of {who}."
     if facts["authors"]:
-        yield f"The samples that are not sealed were sent by {some([*map(name, facts['authors'])])}."
+        authors = some([name(each) for each in facts["authors"]])
+        yield f"The samples that are not sealed were sent by {authors}."
     if facts["public"]:
         public = plural(facts["public"], "sample")
         yield f"The figures include {public} from before the series was private."
+
+
+def entries_phrase(count: int) -> str:
+    """Returns `3 samples or corrections`."""
+    return plural(count, "sample or correction", "samples or corrections")
+
+
+def disclosure_sentence(facts: dict[str, Any]) -> str:
+    """Returns what a case discloses of a private series."""
+    totals = totals_of(facts)
+    return (
+        f"Of the PRIVATE series {name(totals['series'])}, its readers, its totals from"
+        f" {moment(totals['from_us'])} to {moment(totals['to_us'])}, and"
+        f" {entries_phrase(facts['disclosed'])} with their values."
+    )
+
+
+def false_seal_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator[str]:
+    """Yields whose seal is false, and in what."""
+    series, day_us = f"{name(facts['twin_id'])}'s {name(facts['series'])}", facts["day"] * DAY_US
+    hour = moment(day_us + (facts["hour"] or 0) * HOUR_US)
+    fault = {
+        "digest": "it names other segments than the ledger recorded",
+        "day": f"its totals of {series} are not those of its own hours",
+        "hour": f"in the hour from {hour} it differs from what was sent for {series}",
+    }[facts["fault"]]
+    yield f"Seal {facts['seal']} of {day(day_us)}, by {name(facts['sealer'])}, is FALSE: {fault}."
+    if facts["fault"] == "hour":
+        yield (
+            f"It has {entries_phrase(facts['sealed'])} there, and the segments give"
+            f" {facts['sent']:,}. Whoever has this file can read both."
+        )
+    when = f"{moment(header.time_us)} (block {header.height})"
+    yield f"On {when} it was the word of {names(facts['vouchers']) or 'nobody'}."

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.names import Section
+from twinledger.proofs.series.wording import main_sentence, series_sentences, source_sentences
 from twinledger.proofs.wording.entries import entry_sentence, is_prompt, timeline_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS
 from twinledger.proofs.wording.links import (
@@ -39,6 +40,8 @@ def case_summary(facts: Facts) -> Iterator[str]:
         for key in ("timeline", "values", "series")
     )
     sentences = [_headline(facts, entries), *timeline_summary(entries), *links_at_a_glance(facts)]
+    private = facts.get("private_series", ())
+    sentences += [" ".join([main_sentence(each), *source_sentences(each)]) for each in private]
     changed = [each for each in courses if _has_changed(each)]
     further = [
         *_owners(facts),
@@ -69,6 +72,8 @@ def case_statements(facts: Facts) -> Iterator[str]:
         unit = f" The model's unit is {totals['unit']}." if totals["unit"] else ""
         figures = f"{figures_phrase(totals)}.{unit} {corrected(totals)}"
         yield f"On {_when(facts['states'][-1])} the ledger had {figures}"
+    for each in facts.get("private_series", ()):
+        yield from series_sentences(each)
     for state in facts["states"]:
         for twin in state["twins"]:
             model = f" (model {value(twin['model'])})" if twin["model"] else ""

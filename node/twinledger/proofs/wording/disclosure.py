@@ -11,6 +11,7 @@ from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.wire import is_repeated
 from twinledger.proofs.claims import CaseClaim
+from twinledger.proofs.series.wording import disclosure_sentence
 from twinledger.proofs.wording.phrases import listing, moment, name, plural, some
 from twinledger.twins.effects import Applied
 from twinledger.twins.operations.exposure import path_of
@@ -46,6 +47,7 @@ def disclosure(
         yield f"Of those links, the FURTHER values of {_counted(own, 'property', 'properties')}."
     for totals in facts["series"]:
         yield _totals(totals)
+    yield from map(disclosure_sentence, facts.get("private_series", ()))
     yield from _operations(operations, keys)
     known = twins | {twin["model"] for twin in records}
     if contents := {it for each in operations for it in _contents(each.operation, known)}:

@@ -16,6 +16,7 @@ from twinledger.proofs.wording.operations import (
     property_phrase,
     readers_phrase,
     request_phrase,
+    series_readers,
 )
 from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
 from twinledger.twins import state_kinds
@@ -118,6 +119,17 @@ def _no_content(twin_id: str, key: str) -> str:
     return f"no record of {content_phrase(twin_id, key.partition('/')[2])}"
 
 
+def _private_series(twin_id: str, leaf: dict[str, Any]) -> str:
+    kept = [each for each in leaf["bindings"] if not each["erased"]]
+    readers = {it for each in kept for it in each["readers"] if it not in dict(each["removed"])}
+    series = f"the PRIVATE series {name(leaf['name'])} of {name(twin_id)}"
+    return f"a record of {series} (all or some of it for {series_readers(sorted(readers))})"
+
+
+def _no_private_series(twin_id: str, key: str) -> str:
+    return f"no record that {name(twin_id)}'s {name(key.split('/', 2)[2])} is a private series"
+
+
 LEAF_WORDS: Final = {
     "property": LeafWords(_property, _no_property, counts_zero=True),
     "relationship": LeafWords(_link, _no_link, counts_zero=True),
@@ -134,8 +146,10 @@ LEAF_WORDS: Final = {
         nouns=("private property or file", "private properties or files"),
     ),
     "private series": LeafWords(
-        lambda twin_id, leaf: f"a record of {name(twin_id)}'s {name(leaf['key'])}",
-        lambda twin_id, key: f"no record of {name(twin_id)}'s {name(key)}",
+        _private_series,
+        _no_private_series,
+        written="No count or latest value in this file includes its private samples. It was last"
+        " changed by",
         nouns=("private series", "private series"),
     ),
 }

@@ -11,7 +11,7 @@ from twinledger.ledger import json_form, values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, invariant
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import DAY_US, Limits
 from twinledger.ledger.wire import optional
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import (
@@ -24,6 +24,7 @@ from twinledger.proofs.wording.phrases import (
     value,
 )
 from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
+from twinledger.v1 import private_series_pb2 as series_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
@@ -41,11 +42,13 @@ class Verb(Enum):
     CAST = "cast"
     CHANGE = "changed"
     CLOSE = "closed"
+    CONFIRM = "confirmed"
     CORRECT = "corrected"
     CREATE = "created"
     DECLINE = "declined"
     DELETE = "deleted"
     DISABLE = "disabled"
+    DISPUTE = "disputed"
     END = "ended"
     ERASE = "erased"
     GIVE = "gave"
@@ -485,12 +488,40 @@ def _replace_node(message: governance_pb2.ReplaceNode) -> Actions:
     return [(Verb.ADD, "a server for a company that had none")]
 
 
-def _series_of(message: Any) -> str:
-    return f"{name(message.twin_id)}'s series {names(message.series)}"
+# Private series.
 
 
-def _day_of(message: Any) -> str:
-    return f"day {message.day} of the collection {name(message.collection)}"
+def series_readers(readers: Iterable[str]) -> str:
+    """Returns the words for the readers of a private series, among whom may be `all`."""
+    subjects = ["every company" if each == "all" else subject_phrase(each) for each in readers]
+    return listing(subjects) or "nobody"
+
+
+def _private_for(message: series_pb2.BindSeries | series_pb2.SetPrivateModel) -> str:
+    kept = plural(message.keep_days, "day") if message.keep_days else "ever"
+    return f"private for {series_readers(message.readers)}, kept for {kept}"
+
+
+def _bind_series(it: series_pb2.BindSeries) -> Actions:
+    terms = _private_for(it) + ", in place of any present readers" * it.replaces
+    terms += ", also in periods that were erased" * it.reopens
+    return [(Verb.MAKE, f"{name(it.twin_id)}'s series {names(it.series)} {terms}")]
+
+
+def _private_samples(it: series_pb2.UnshareSeries | series_pb2.EraseSeries) -> str:
+    period = it.former_owner and f" from when it belonged to {name(it.former_owner)}"
+    return f"the private samples of {name(it.twin_id)}'s series {names(it.series)}{period}"
+
+
+def _set_private_model(message: series_pb2.SetPrivateModel) -> Actions:
+    series = f"the series of their company's twins of model {value(message.model)}"
+    if not message.readers:
+        return [(Verb.STOP, f"making {series} private")]
+    return [(Verb.MAKE, f"{series} {_private_for(message)}")]
+
+
+def _day_of(it: series_pb2.CommitSegment | series_pb2.SealDay | series_pb2.AnswerSeal) -> str:
+    return f"{phrases.day(it.day * DAY_US)} in the collection {name(it.collection)}"
 
 
 def complete(table: Mapping[str, Any], choices: Iterable[Any]) -> None:
@@ -525,15 +556,21 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "put_content": _put_content,
     "share_content": _share_content,
     "erase_content": lambda message: [(Verb.ERASE, content_phrase(message.twin_id, message.path))],
-    "bind_series": lambda it: [(Verb.MAKE, f"{_series_of(it)} private for {names(it.readers)}")],
+    "bind_series": _bind_series,
     "unshare_series": lambda it: [
-        (Verb.STOP, f"sharing {_series_of(it)} with {names(it.readers)}")
+        (Verb.STOP, f"sharing {_private_samples(it)} with {series_readers(it.readers)}")
     ],
-    "erase_series": lambda it: [(Verb.ERASE, f"the private samples of {_series_of(it)}")],
-    "set_private_model": lambda it: [(Verb.SET, f"the readers of the model {value(it.model)}")],
-    "commit_segment": lambda it: [(Verb.ADD, f"private samples to {_day_of(it)}")],
-    "seal_day": lambda it: [(Verb.MAKE, f"seal {it.number} of {_day_of(it)}")],
-    "answer_seal": lambda it: [(Verb.ANSWER, f"seal {it.number} of {_day_of(it)}")],
+    "erase_series": lambda it: [(Verb.ERASE, _private_samples(it))],
+    "set_private_model": _set_private_model,
+    "commit_segment": lambda it: [
+        (Verb.ADD, f"private {'corrections' if it.corrects else 'samples'} to {_day_of(it)}")
+    ],
+    "seal_day": lambda it: [
+        (Verb.MAKE, f"seal {it.number} of {_day_of(it)}, over {plural(it.segments, 'segment')}")
+    ],
+    "answer_seal": lambda it: [
+        (Verb.CONFIRM if it.confirms else Verb.DISPUTE, f"seal {it.number} of {_day_of(it)}")
+    ],
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,

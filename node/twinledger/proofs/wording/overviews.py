@@ -60,6 +60,9 @@ _WARNINGS: Final = (
     _Warning("but that did NOT count", "an answer that did NOT count"),
     _Warning("^Their signatures are not", "signatures left out"),
     _Warning("NOT (CHECKED|COUNTED): ", "samples NOT CHECKED"),
+    _Warning("a record of the PRIVATE series ", "a PRIVATE series"),
+    _Warning("^GAP: ", "a GAP"),
+    _Warning("sealed days? are the word of ", "whose word a seal is"),
     _Warning("was retired and (replaced by|belonged to) ", "a retired twin"),
     _Warning("^This file does not show ", "models left out"),
     _Warning("CORRECTED or withdrawn|(corrected|withdrew) the sample ", "CORRECTED samples", False),
@@ -338,7 +341,9 @@ def _value_phrases(twin: dict[str, Any]) -> list[tuple[str, int]]:
     """Returns `soh = 83` for each reported value and series, with the height that wrote it."""
     reported = [each for each in twin["properties"] if each["section"] == Section.REPORTED]
     labelled = [(name(each["path"]), each) for each in reported]
-    labelled += [(f"the latest sample of {name(each['name'])}", each) for each in twin["series"]]
+    private = {each["name"] for each in twin["private_series"]}
+    public = [each for each in twin["series"] if each["name"] not in private]
+    labelled += [(f"the latest sample of {name(each['name'])}", each) for each in public]
     return [
         (f"{label} = {value(value_from_json(it['value']))}", it["origin"]["height"])
         for label, it in labelled

@@ -14,7 +14,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
-from twinledger.proofs.series.wording import series_sentences
+from twinledger.proofs.series.wording import false_seal_sentences, series_sentences
 from twinledger.proofs.wording.approvals import approval_in, approval_sentences, execution_sentences
 from twinledger.proofs.wording.case import case_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
@@ -354,6 +354,7 @@ _SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]]
     "parts": _parts,
     "transactions": _transactions,
     "case": lambda _claim, _header, facts: case_summary(facts),
-    "series": lambda _claim, header, facts: series_sentences(header, facts),
+    "series": lambda _claim, _header, facts: series_sentences(facts),
+    "false_seal": lambda _claim, header, facts: false_seal_sentences(header, facts),
 }
 invariant(_SUMMARIES.keys() == claims.CLAIMS.keys(), "every kind of claim has a summary")

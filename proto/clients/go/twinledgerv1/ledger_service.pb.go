@@ -1916,7 +1916,9 @@ type StateClaim struct {
 	// The keys (docs/formats, "State"), at most 1,000.
 	Keys [][]byte `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The state after this height. Absent: after the newest certified block.
-	Height        *uint64 `protobuf:"varint,2,opt,name=height,proto3,oneof" json:"height,omitempty"`
+	Height *uint64 `protobuf:"varint,2,opt,name=height,proto3,oneof" json:"height,omitempty"`
+	// Allows a bundle with the totals of a private series, which count only its public samples.
+	PublicPart    bool `protobuf:"varint,3,opt,name=public_part,json=publicPart,proto3" json:"public_part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1963,6 +1965,13 @@ func (x *StateClaim) GetHeight() uint64 {
 		return *x.Height
 	}
 	return 0
+}
+
+func (x *StateClaim) GetPublicPart() bool {
+	if x != nil {
+		return x.PublicPart
+	}
+	return false
 }
 
 // Records of twins, and some of their properties and relationships.
@@ -2194,6 +2203,244 @@ func (x *BlockTransactionsClaim) GetIndexes() []uint32 {
 	return nil
 }
 
+// The samples or totals of a private series over whole hours. Ask the node of a reader's member.
+type SeriesClaim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// The series.
+	Series string `protobuf:"bytes,2,opt,name=series,proto3" json:"series,omitempty"`
+	// The beginning of the period, a full hour; microseconds since 1970.
+	FromUs int64 `protobuf:"varint,3,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
+	// Its end, which is excluded.
+	ToUs int64 `protobuf:"varint,4,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`
+	// "totals", "hours" for the totals of each hour, or "samples".
+	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The state after this height. Absent: after the newest certified block.
+	Height *uint64 `protobuf:"varint,6,opt,name=height,proto3,oneof" json:"height,omitempty"`
+	// The numbers of bindings to leave out, besides those that the caller may not read.
+	WithoutBindings []uint32 `protobuf:"varint,7,rep,packed,name=without_bindings,json=withoutBindings,proto3" json:"without_bindings,omitempty"`
+	// Leave out the totals of samples from before the series was private. That is a gap.
+	WithoutPublic bool `protobuf:"varint,8,opt,name=without_public,json=withoutPublic,proto3" json:"without_public,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeriesClaim) Reset() {
+	*x = SeriesClaim{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeriesClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeriesClaim) ProtoMessage() {}
+
+func (x *SeriesClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeriesClaim.ProtoReflect.Descriptor instead.
+func (*SeriesClaim) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *SeriesClaim) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *SeriesClaim) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *SeriesClaim) GetFromUs() int64 {
+	if x != nil {
+		return x.FromUs
+	}
+	return 0
+}
+
+func (x *SeriesClaim) GetToUs() int64 {
+	if x != nil {
+		return x.ToUs
+	}
+	return 0
+}
+
+func (x *SeriesClaim) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *SeriesClaim) GetHeight() uint64 {
+	if x != nil && x.Height != nil {
+		return *x.Height
+	}
+	return 0
+}
+
+func (x *SeriesClaim) GetWithoutBindings() []uint32 {
+	if x != nil {
+		return x.WithoutBindings
+	}
+	return nil
+}
+
+func (x *SeriesClaim) GetWithoutPublic() bool {
+	if x != nil {
+		return x.WithoutPublic
+	}
+	return false
+}
+
+// Asks for as much of a private series' period as a node reads in about a second. The answer is a
+// claim alone, which may end at an earlier hour than was asked.
+type SeriesPage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `next_file` of the previous piece. Ask with that piece's height and end.
+	FirstFile uint32 `protobuf:"varint,1,opt,name=first_file,json=firstFile,proto3" json:"first_file,omitempty"`
+	// Prove only the twin's number, in a claim of kind state. The caller must read a part of the period.
+	OnlyNumber    bool `protobuf:"varint,2,opt,name=only_number,json=onlyNumber,proto3" json:"only_number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeriesPage) Reset() {
+	*x = SeriesPage{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeriesPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeriesPage) ProtoMessage() {}
+
+func (x *SeriesPage) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeriesPage.ProtoReflect.Descriptor instead.
+func (*SeriesPage) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *SeriesPage) GetFirstFile() uint32 {
+	if x != nil {
+		return x.FirstFile
+	}
+	return 0
+}
+
+func (x *SeriesPage) GetOnlyNumber() bool {
+	if x != nil {
+		return x.OnlyNumber
+	}
+	return false
+}
+
+// That a seal of a day is false in one private series. Ask the node of a member that disputes it.
+type FalseSealClaim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// The series.
+	Series string `protobuf:"bytes,2,opt,name=series,proto3" json:"series,omitempty"`
+	// The day, counted from 1970.
+	Day uint32 `protobuf:"varint,3,opt,name=day,proto3" json:"day,omitempty"`
+	// The state after this height. Absent: after the newest certified block.
+	Height        *uint64 `protobuf:"varint,4,opt,name=height,proto3,oneof" json:"height,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FalseSealClaim) Reset() {
+	*x = FalseSealClaim{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FalseSealClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FalseSealClaim) ProtoMessage() {}
+
+func (x *FalseSealClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FalseSealClaim.ProtoReflect.Descriptor instead.
+func (*FalseSealClaim) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *FalseSealClaim) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *FalseSealClaim) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *FalseSealClaim) GetDay() uint32 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *FalseSealClaim) GetHeight() uint64 {
+	if x != nil && x.Height != nil {
+		return *x.Height
+	}
+	return 0
+}
+
 // Asks for a proof.
 type ProveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2213,6 +2460,8 @@ type ProveRequest struct {
 	//	*ProveRequest_Parts
 	//	*ProveRequest_Updates
 	//	*ProveRequest_BlockTransactions
+	//	*ProveRequest_Series
+	//	*ProveRequest_FalseSeal
 	Claim isProveRequest_Claim `protobuf_oneof:"claim"`
 	// The size of the head that the proof begins at, which the verifier trusts; 0 begins at genesis.
 	TrustedSize uint64 `protobuf:"varint,8,opt,name=trusted_size,json=trustedSize,proto3" json:"trusted_size,omitempty"`
@@ -2225,14 +2474,16 @@ type ProveRequest struct {
 	Settled bool `protobuf:"varint,16,opt,name=settled,proto3" json:"settled,omitempty"`
 	// Return the proof of the newest head, starting at `trusted_size`, together with the claim under
 	// that head. So a client learns the next head with its answer. `under_size` is ignored.
-	WithHead      bool `protobuf:"varint,17,opt,name=with_head,json=withHead,proto3" json:"with_head,omitempty"`
+	WithHead bool `protobuf:"varint,17,opt,name=with_head,json=withHead,proto3" json:"with_head,omitempty"`
+	// With `series`: answer with a page.
+	Page          *SeriesPage `protobuf:"bytes,30,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProveRequest) Reset() {
 	*x = ProveRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2495,7 @@ func (x *ProveRequest) String() string {
 func (*ProveRequest) ProtoMessage() {}
 
 func (x *ProveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2508,7 @@ func (x *ProveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveRequest.ProtoReflect.Descriptor instead.
 func (*ProveRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProveRequest) GetClaim() isProveRequest_Claim {
@@ -2375,6 +2626,24 @@ func (x *ProveRequest) GetBlockTransactions() *BlockTransactionsClaim {
 	return nil
 }
 
+func (x *ProveRequest) GetSeries() *SeriesClaim {
+	if x != nil {
+		if x, ok := x.Claim.(*ProveRequest_Series); ok {
+			return x.Series
+		}
+	}
+	return nil
+}
+
+func (x *ProveRequest) GetFalseSeal() *FalseSealClaim {
+	if x != nil {
+		if x, ok := x.Claim.(*ProveRequest_FalseSeal); ok {
+			return x.FalseSeal
+		}
+	}
+	return nil
+}
+
 func (x *ProveRequest) GetTrustedSize() uint64 {
 	if x != nil {
 		return x.TrustedSize
@@ -2408,6 +2677,13 @@ func (x *ProveRequest) GetWithHead() bool {
 		return x.WithHead
 	}
 	return false
+}
+
+func (x *ProveRequest) GetPage() *SeriesPage {
+	if x != nil {
+		return x.Page
+	}
+	return nil
 }
 
 type isProveRequest_Claim interface {
@@ -2474,6 +2750,16 @@ type ProveRequest_BlockTransactions struct {
 	BlockTransactions *BlockTransactionsClaim `protobuf:"bytes,13,opt,name=block_transactions,json=blockTransactions,proto3,oneof"`
 }
 
+type ProveRequest_Series struct {
+	// A private series.
+	Series *SeriesClaim `protobuf:"bytes,18,opt,name=series,proto3,oneof"`
+}
+
+type ProveRequest_FalseSeal struct {
+	// That a seal is false.
+	FalseSeal *FalseSealClaim `protobuf:"bytes,20,opt,name=false_seal,json=falseSeal,proto3,oneof"`
+}
+
 func (*ProveRequest_Head) isProveRequest_Claim() {}
 
 func (*ProveRequest_Twin) isProveRequest_Claim() {}
@@ -2498,6 +2784,10 @@ func (*ProveRequest_Updates) isProveRequest_Claim() {}
 
 func (*ProveRequest_BlockTransactions) isProveRequest_Claim() {}
 
+func (*ProveRequest_Series) isProveRequest_Claim() {}
+
+func (*ProveRequest_FalseSeal) isProveRequest_Claim() {}
+
 // A proof.
 type ProveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2509,13 +2799,15 @@ type ProveResponse struct {
 	// The height that this node has executed, if it was not certified within some seconds, so that
 	// the proof is of an older state. 0 when the proof is current.
 	UncertifiedHeight uint64 `protobuf:"varint,3,opt,name=uncertified_height,json=uncertifiedHeight,proto3" json:"uncertified_height,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// If not 0, the claim is a piece of a page: it has not opened its segments from this position on.
+	NextFile      uint32 `protobuf:"varint,4,opt,name=next_file,json=nextFile,proto3" json:"next_file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProveResponse) Reset() {
 	*x = ProveResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2819,7 @@ func (x *ProveResponse) String() string {
 func (*ProveResponse) ProtoMessage() {}
 
 func (x *ProveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2832,7 @@ func (x *ProveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveResponse.ProtoReflect.Descriptor instead.
 func (*ProveResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ProveResponse) GetBundle() []byte {
@@ -2564,6 +2856,13 @@ func (x *ProveResponse) GetUncertifiedHeight() uint64 {
 	return 0
 }
 
+func (x *ProveResponse) GetNextFile() uint32 {
+	if x != nil {
+		return x.NextFile
+	}
+	return 0
+}
+
 // Asks for the claims of several twins.
 type ProveTwinsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2577,7 +2876,7 @@ type ProveTwinsRequest struct {
 
 func (x *ProveTwinsRequest) Reset() {
 	*x = ProveTwinsRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2888,7 @@ func (x *ProveTwinsRequest) String() string {
 func (*ProveTwinsRequest) ProtoMessage() {}
 
 func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2901,7 @@ func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsRequest.ProtoReflect.Descriptor instead.
 func (*ProveTwinsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProveTwinsRequest) GetTwins() []*TwinClaim {
@@ -2630,7 +2929,7 @@ type ProveTwinsResponse struct {
 
 func (x *ProveTwinsResponse) Reset() {
 	*x = ProveTwinsResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2941,7 @@ func (x *ProveTwinsResponse) String() string {
 func (*ProveTwinsResponse) ProtoMessage() {}
 
 func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2954,7 @@ func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsResponse.ProtoReflect.Descriptor instead.
 func (*ProveTwinsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProveTwinsResponse) GetClaims() [][]byte {
@@ -2783,11 +3082,13 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x01 \x01(\fR\rtransactionId\"$\n" +
 	"\n" +
 	"BlockClaim\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height\"H\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\"i\n" +
 	"\n" +
 	"StateClaim\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\x12\x1b\n" +
-	"\x06height\x18\x02 \x01(\x04H\x00R\x06height\x88\x01\x01B\t\n" +
+	"\x06height\x18\x02 \x01(\x04H\x00R\x06height\x88\x01\x01\x12\x1f\n" +
+	"\vpublic_part\x18\x03 \x01(\bR\n" +
+	"publicPartB\t\n" +
 	"\a_height\"c\n" +
 	"\n" +
 	"PartsClaim\x12-\n" +
@@ -2803,7 +3104,29 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\rR\bpageSize\"J\n" +
 	"\x16BlockTransactionsClaim\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x18\n" +
-	"\aindexes\x18\x02 \x03(\rR\aindexes\"\xe2\x06\n" +
+	"\aindexes\x18\x02 \x03(\rR\aindexes\"\xfe\x01\n" +
+	"\vSeriesClaim\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
+	"\x06series\x18\x02 \x01(\tR\x06series\x12\x17\n" +
+	"\afrom_us\x18\x03 \x01(\x03R\x06fromUs\x12\x13\n" +
+	"\x05to_us\x18\x04 \x01(\x03R\x04toUs\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x1b\n" +
+	"\x06height\x18\x06 \x01(\x04H\x00R\x06height\x88\x01\x01\x12)\n" +
+	"\x10without_bindings\x18\a \x03(\rR\x0fwithoutBindings\x12%\n" +
+	"\x0ewithout_public\x18\b \x01(\bR\rwithoutPublicB\t\n" +
+	"\a_height\"L\n" +
+	"\n" +
+	"SeriesPage\x12\x1d\n" +
+	"\n" +
+	"first_file\x18\x01 \x01(\rR\tfirstFile\x12\x1f\n" +
+	"\vonly_number\x18\x02 \x01(\bR\n" +
+	"onlyNumber\"{\n" +
+	"\x0eFalseSealClaim\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
+	"\x06series\x18\x02 \x01(\tR\x06series\x12\x10\n" +
+	"\x03day\x18\x03 \x01(\rR\x03day\x12\x1b\n" +
+	"\x06height\x18\x04 \x01(\x04H\x00R\x06height\x88\x01\x01B\t\n" +
+	"\a_height\"\x87\b\n" +
 	"\fProveRequest\x12.\n" +
 	"\x04head\x18\x01 \x01(\v2\x18.twinledger.v1.HeadClaimH\x00R\x04head\x12.\n" +
 	"\x04twin\x18\x02 \x01(\v2\x18.twinledger.v1.TwinClaimH\x00R\x04twin\x12:\n" +
@@ -2817,19 +3140,24 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	" \x01(\v2\x19.twinledger.v1.StateClaimH\x00R\x05state\x121\n" +
 	"\x05parts\x18\v \x01(\v2\x19.twinledger.v1.PartsClaimH\x00R\x05parts\x127\n" +
 	"\aupdates\x18\f \x01(\v2\x1b.twinledger.v1.UpdatesClaimH\x00R\aupdates\x12V\n" +
-	"\x12block_transactions\x18\r \x01(\v2%.twinledger.v1.BlockTransactionsClaimH\x00R\x11blockTransactions\x12!\n" +
+	"\x12block_transactions\x18\r \x01(\v2%.twinledger.v1.BlockTransactionsClaimH\x00R\x11blockTransactions\x124\n" +
+	"\x06series\x18\x12 \x01(\v2\x1a.twinledger.v1.SeriesClaimH\x00R\x06series\x12>\n" +
+	"\n" +
+	"false_seal\x18\x14 \x01(\v2\x1d.twinledger.v1.FalseSealClaimH\x00R\tfalseSeal\x12!\n" +
 	"\ftrusted_size\x18\b \x01(\x04R\vtrustedSize\x12\x1d\n" +
 	"\n" +
 	"under_size\x18\x0e \x01(\x04R\tunderSize\x12\x1d\n" +
 	"\n" +
 	"min_height\x18\x0f \x01(\x04R\tminHeight\x12\x18\n" +
 	"\asettled\x18\x10 \x01(\bR\asettled\x12\x1b\n" +
-	"\twith_head\x18\x11 \x01(\bR\bwithHeadB\a\n" +
-	"\x05claim\"l\n" +
+	"\twith_head\x18\x11 \x01(\bR\bwithHead\x12-\n" +
+	"\x04page\x18\x1e \x01(\v2\x19.twinledger.v1.SeriesPageR\x04pageB\a\n" +
+	"\x05claim\"\x89\x01\n" +
 	"\rProveResponse\x12\x16\n" +
 	"\x06bundle\x18\x01 \x01(\fR\x06bundle\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\fR\x05claim\x12-\n" +
-	"\x12uncertified_height\x18\x03 \x01(\x04R\x11uncertifiedHeight\"b\n" +
+	"\x12uncertified_height\x18\x03 \x01(\x04R\x11uncertifiedHeight\x12\x1b\n" +
+	"\tnext_file\x18\x04 \x01(\rR\bnextFile\"b\n" +
 	"\x11ProveTwinsRequest\x12.\n" +
 	"\x05twins\x18\x01 \x03(\v2\x18.twinledger.v1.TwinClaimR\x05twins\x12\x1d\n" +
 	"\n" +
@@ -2878,7 +3206,7 @@ func file_twinledger_v1_ledger_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_ledger_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_twinledger_v1_ledger_service_proto_goTypes = []any{
 	(WaitFor)(0),                   // 0: twinledger.v1.WaitFor
 	(Stage)(0),                     // 1: twinledger.v1.Stage
@@ -2919,31 +3247,34 @@ var file_twinledger_v1_ledger_service_proto_goTypes = []any{
 	(*TwinPart)(nil),               // 36: twinledger.v1.TwinPart
 	(*UpdatesClaim)(nil),           // 37: twinledger.v1.UpdatesClaim
 	(*BlockTransactionsClaim)(nil), // 38: twinledger.v1.BlockTransactionsClaim
-	(*ProveRequest)(nil),           // 39: twinledger.v1.ProveRequest
-	(*ProveResponse)(nil),          // 40: twinledger.v1.ProveResponse
-	(*ProveTwinsRequest)(nil),      // 41: twinledger.v1.ProveTwinsRequest
-	(*ProveTwinsResponse)(nil),     // 42: twinledger.v1.ProveTwinsResponse
-	nil,                            // 43: twinledger.v1.Error.FieldsEntry
-	(*Receipt)(nil),                // 44: twinledger.v1.Receipt
-	(*Twin)(nil),                   // 45: twinledger.v1.Twin
-	(*Block)(nil),                  // 46: twinledger.v1.Block
+	(*SeriesClaim)(nil),            // 39: twinledger.v1.SeriesClaim
+	(*SeriesPage)(nil),             // 40: twinledger.v1.SeriesPage
+	(*FalseSealClaim)(nil),         // 41: twinledger.v1.FalseSealClaim
+	(*ProveRequest)(nil),           // 42: twinledger.v1.ProveRequest
+	(*ProveResponse)(nil),          // 43: twinledger.v1.ProveResponse
+	(*ProveTwinsRequest)(nil),      // 44: twinledger.v1.ProveTwinsRequest
+	(*ProveTwinsResponse)(nil),     // 45: twinledger.v1.ProveTwinsResponse
+	nil,                            // 46: twinledger.v1.Error.FieldsEntry
+	(*Receipt)(nil),                // 47: twinledger.v1.Receipt
+	(*Twin)(nil),                   // 48: twinledger.v1.Twin
+	(*Block)(nil),                  // 49: twinledger.v1.Block
 }
 var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: twinledger.v1.TransactionStatus.stage:type_name -> twinledger.v1.Stage
-	44, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
-	43, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
+	47, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
+	46, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
 	2,  // 3: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
 	3,  // 4: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
 	0,  // 5: twinledger.v1.SubmitRequest.wait_for:type_name -> twinledger.v1.WaitFor
 	2,  // 6: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
 	0,  // 7: twinledger.v1.SubmitStreamRequest.wait_for:type_name -> twinledger.v1.WaitFor
 	4,  // 8: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
-	44, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
-	45, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
-	45, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
+	47, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
+	48, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
+	48, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
 	2,  // 12: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
-	46, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
-	46, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
+	49, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
+	49, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
 	21, // 15: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
 	36, // 16: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
 	26, // 17: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
@@ -2958,38 +3289,41 @@ var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	35, // 26: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
 	37, // 27: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
 	38, // 28: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
-	27, // 29: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
-	5,  // 30: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
-	7,  // 31: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
-	9,  // 32: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
-	11, // 33: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
-	13, // 34: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
-	15, // 35: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
-	17, // 36: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
-	22, // 37: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
-	19, // 38: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
-	39, // 39: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
-	39, // 40: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
-	41, // 41: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
-	24, // 42: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
-	6,  // 43: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
-	8,  // 44: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
-	10, // 45: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
-	12, // 46: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
-	14, // 47: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
-	16, // 48: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
-	18, // 49: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
-	23, // 50: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
-	20, // 51: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
-	40, // 52: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
-	40, // 53: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
-	42, // 54: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
-	25, // 55: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
-	43, // [43:56] is the sub-list for method output_type
-	30, // [30:43] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	39, // 29: twinledger.v1.ProveRequest.series:type_name -> twinledger.v1.SeriesClaim
+	41, // 30: twinledger.v1.ProveRequest.false_seal:type_name -> twinledger.v1.FalseSealClaim
+	40, // 31: twinledger.v1.ProveRequest.page:type_name -> twinledger.v1.SeriesPage
+	27, // 32: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
+	5,  // 33: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
+	7,  // 34: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
+	9,  // 35: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
+	11, // 36: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
+	13, // 37: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
+	15, // 38: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
+	17, // 39: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
+	22, // 40: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
+	19, // 41: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
+	42, // 42: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
+	42, // 43: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
+	44, // 44: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
+	24, // 45: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
+	6,  // 46: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
+	8,  // 47: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
+	10, // 48: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
+	12, // 49: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
+	14, // 50: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
+	16, // 51: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
+	18, // 52: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
+	23, // 53: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
+	20, // 54: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
+	43, // 55: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
+	43, // 56: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
+	45, // 57: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
+	25, // 58: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
+	46, // [46:59] is the sub-list for method output_type
+	33, // [33:46] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_ledger_service_proto_init() }
@@ -3012,7 +3346,9 @@ func file_twinledger_v1_ledger_service_proto_init() {
 	file_twinledger_v1_ledger_service_proto_msgTypes[29].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[32].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[33].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[37].OneofWrappers = []any{
+	file_twinledger_v1_ledger_service_proto_msgTypes[37].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[39].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[40].OneofWrappers = []any{
 		(*ProveRequest_Head)(nil),
 		(*ProveRequest_Twin)(nil),
 		(*ProveRequest_Property)(nil),
@@ -3025,6 +3361,8 @@ func file_twinledger_v1_ledger_service_proto_init() {
 		(*ProveRequest_Parts)(nil),
 		(*ProveRequest_Updates)(nil),
 		(*ProveRequest_BlockTransactions)(nil),
+		(*ProveRequest_Series)(nil),
+		(*ProveRequest_FalseSeal)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3032,7 +3370,7 @@ func file_twinledger_v1_ledger_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_ledger_service_proto_rawDesc), len(file_twinledger_v1_ledger_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -189,6 +189,13 @@ type Operation struct {
 	//	*Operation_CloseAlarm
 	//	*Operation_TriggerRule
 	//	*Operation_EndRule
+	//	*Operation_BindSeries
+	//	*Operation_UnshareSeries
+	//	*Operation_EraseSeries
+	//	*Operation_SetPrivateModel
+	//	*Operation_CommitSegment
+	//	*Operation_SealDay
+	//	*Operation_AnswerSeal
 	Kind          isOperation_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -600,6 +607,69 @@ func (x *Operation) GetEndRule() *EndRule {
 	return nil
 }
 
+func (x *Operation) GetBindSeries() *BindSeries {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_BindSeries); ok {
+			return x.BindSeries
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetUnshareSeries() *UnshareSeries {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_UnshareSeries); ok {
+			return x.UnshareSeries
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetEraseSeries() *EraseSeries {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_EraseSeries); ok {
+			return x.EraseSeries
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetSetPrivateModel() *SetPrivateModel {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_SetPrivateModel); ok {
+			return x.SetPrivateModel
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetCommitSegment() *CommitSegment {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_CommitSegment); ok {
+			return x.CommitSegment
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetSealDay() *SealDay {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_SealDay); ok {
+			return x.SealDay
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetAnswerSeal() *AnswerSeal {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_AnswerSeal); ok {
+			return x.AnswerSeal
+		}
+	}
+	return nil
+}
+
 type isOperation_Kind interface {
 	isOperation_Kind()
 }
@@ -809,6 +879,41 @@ type Operation_EndRule struct {
 	EndRule *EndRule `protobuf:"bytes,84,opt,name=end_rule,json=endRule,proto3,oneof"`
 }
 
+type Operation_BindSeries struct {
+	// Protocol 3. Makes series private, or gives them other readers.
+	BindSeries *BindSeries `protobuf:"bytes,110,opt,name=bind_series,json=bindSeries,proto3,oneof"`
+}
+
+type Operation_UnshareSeries struct {
+	// Protocol 3. Takes private series away from readers.
+	UnshareSeries *UnshareSeries `protobuf:"bytes,111,opt,name=unshare_series,json=unshareSeries,proto3,oneof"`
+}
+
+type Operation_EraseSeries struct {
+	// Protocol 3. Erases private series at every holder.
+	EraseSeries *EraseSeries `protobuf:"bytes,112,opt,name=erase_series,json=eraseSeries,proto3,oneof"`
+}
+
+type Operation_SetPrivateModel struct {
+	// Protocol 3. Makes the series of a model's twins private.
+	SetPrivateModel *SetPrivateModel `protobuf:"bytes,113,opt,name=set_private_model,json=setPrivateModel,proto3,oneof"`
+}
+
+type Operation_CommitSegment struct {
+	// Protocol 3. Commits to a file of private samples.
+	CommitSegment *CommitSegment `protobuf:"bytes,114,opt,name=commit_segment,json=commitSegment,proto3,oneof"`
+}
+
+type Operation_SealDay struct {
+	// Protocol 3. Commits to the file that replaces a day's segments.
+	SealDay *SealDay `protobuf:"bytes,115,opt,name=seal_day,json=sealDay,proto3,oneof"`
+}
+
+type Operation_AnswerSeal struct {
+	// Protocol 3. Confirms or disputes such a seal.
+	AnswerSeal *AnswerSeal `protobuf:"bytes,116,opt,name=answer_seal,json=answerSeal,proto3,oneof"`
+}
+
 func (*Operation_CreateTwin) isOperation_Kind() {}
 
 func (*Operation_UpdateTwin) isOperation_Kind() {}
@@ -890,6 +995,20 @@ func (*Operation_CloseAlarm) isOperation_Kind() {}
 func (*Operation_TriggerRule) isOperation_Kind() {}
 
 func (*Operation_EndRule) isOperation_Kind() {}
+
+func (*Operation_BindSeries) isOperation_Kind() {}
+
+func (*Operation_UnshareSeries) isOperation_Kind() {}
+
+func (*Operation_EraseSeries) isOperation_Kind() {}
+
+func (*Operation_SetPrivateModel) isOperation_Kind() {}
+
+func (*Operation_CommitSegment) isOperation_Kind() {}
+
+func (*Operation_SealDay) isOperation_Kind() {}
+
+func (*Operation_AnswerSeal) isOperation_Kind() {}
 
 // Creates a twin, owned by the member of the transaction's first author. Its version becomes 1.
 type CreateTwin struct {
@@ -2864,7 +2983,7 @@ var File_twinledger_v1_operation_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtwinledger/v1/operation.proto\x12\rtwinledger.v1\x1a\x1atwinledger/v1/access.proto\x1a\x1btwinledger/v1/content.proto\x1a\x1etwinledger/v1/governance.proto\x1a\x19twinledger/v1/model.proto\x1a\x18twinledger/v1/rule.proto\x1a\x1dtwinledger/v1/telemetry.proto\x1a\x19twinledger/v1/value.proto\"\xfd\x13\n" +
+	"\x1dtwinledger/v1/operation.proto\x12\rtwinledger.v1\x1a\x1atwinledger/v1/access.proto\x1a\x1btwinledger/v1/content.proto\x1a\x1etwinledger/v1/governance.proto\x1a\x19twinledger/v1/model.proto\x1a\"twinledger/v1/private_series.proto\x1a\x18twinledger/v1/rule.proto\x1a\x1dtwinledger/v1/telemetry.proto\x1a\x19twinledger/v1/value.proto\"\xcb\x17\n" +
 	"\tOperation\x128\n" +
 	"\vcreate_twin\x18\x01 \x01(\v2\x19.twinledger.v1.CreateTwinH\x00R\x06create\x128\n" +
 	"\vupdate_twin\x18\x02 \x01(\v2\x19.twinledger.v1.UpdateTwinH\x00R\x06update\x12/\n" +
@@ -2914,7 +3033,16 @@ const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\vclose_alarm\x18\x11 \x01(\v2\x19.twinledger.v1.CloseAlarmH\x00R\n" +
 	"closeAlarm\x12?\n" +
 	"\ftrigger_rule\x18S \x01(\v2\x1a.twinledger.v1.TriggerRuleH\x00R\vtriggerRule\x123\n" +
-	"\bend_rule\x18T \x01(\v2\x16.twinledger.v1.EndRuleH\x00R\aendRuleB\x06\n" +
+	"\bend_rule\x18T \x01(\v2\x16.twinledger.v1.EndRuleH\x00R\aendRule\x12<\n" +
+	"\vbind_series\x18n \x01(\v2\x19.twinledger.v1.BindSeriesH\x00R\n" +
+	"bindSeries\x12E\n" +
+	"\x0eunshare_series\x18o \x01(\v2\x1c.twinledger.v1.UnshareSeriesH\x00R\runshareSeries\x12?\n" +
+	"\ferase_series\x18p \x01(\v2\x1a.twinledger.v1.EraseSeriesH\x00R\veraseSeries\x12L\n" +
+	"\x11set_private_model\x18q \x01(\v2\x1e.twinledger.v1.SetPrivateModelH\x00R\x0fsetPrivateModel\x12E\n" +
+	"\x0ecommit_segment\x18r \x01(\v2\x1c.twinledger.v1.CommitSegmentH\x00R\rcommitSegment\x123\n" +
+	"\bseal_day\x18s \x01(\v2\x16.twinledger.v1.SealDayH\x00R\asealDay\x12<\n" +
+	"\vanswer_seal\x18t \x01(\v2\x19.twinledger.v1.AnswerSealH\x00R\n" +
+	"answerSealB\x06\n" +
 	"\x04kind\"\xb2\x01\n" +
 	"\n" +
 	"CreateTwin\x12\x17\n" +
@@ -3167,11 +3295,18 @@ var file_twinledger_v1_operation_proto_goTypes = []any{
 	(*CorrectSamples)(nil),   // 42: twinledger.v1.CorrectSamples
 	(*TriggerRule)(nil),      // 43: twinledger.v1.TriggerRule
 	(*EndRule)(nil),          // 44: twinledger.v1.EndRule
-	(*Value)(nil),            // 45: twinledger.v1.Value
-	(*Endorsement)(nil),      // 46: twinledger.v1.Endorsement
-	(*AccessRule)(nil),       // 47: twinledger.v1.AccessRule
-	(Effect)(0),              // 48: twinledger.v1.Effect
-	(*SignOff)(nil),          // 49: twinledger.v1.SignOff
+	(*BindSeries)(nil),       // 45: twinledger.v1.BindSeries
+	(*UnshareSeries)(nil),    // 46: twinledger.v1.UnshareSeries
+	(*EraseSeries)(nil),      // 47: twinledger.v1.EraseSeries
+	(*SetPrivateModel)(nil),  // 48: twinledger.v1.SetPrivateModel
+	(*CommitSegment)(nil),    // 49: twinledger.v1.CommitSegment
+	(*SealDay)(nil),          // 50: twinledger.v1.SealDay
+	(*AnswerSeal)(nil),       // 51: twinledger.v1.AnswerSeal
+	(*Value)(nil),            // 52: twinledger.v1.Value
+	(*Endorsement)(nil),      // 53: twinledger.v1.Endorsement
+	(*AccessRule)(nil),       // 54: twinledger.v1.AccessRule
+	(Effect)(0),              // 55: twinledger.v1.Effect
+	(*SignOff)(nil),          // 56: twinledger.v1.SignOff
 }
 var file_twinledger_v1_operation_proto_depIdxs = []int32{
 	3,  // 0: twinledger.v1.Operation.create_twin:type_name -> twinledger.v1.CreateTwin
@@ -3215,30 +3350,37 @@ var file_twinledger_v1_operation_proto_depIdxs = []int32{
 	11, // 38: twinledger.v1.Operation.close_alarm:type_name -> twinledger.v1.CloseAlarm
 	43, // 39: twinledger.v1.Operation.trigger_rule:type_name -> twinledger.v1.TriggerRule
 	44, // 40: twinledger.v1.Operation.end_rule:type_name -> twinledger.v1.EndRule
-	5,  // 41: twinledger.v1.CreateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	5,  // 42: twinledger.v1.UpdateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	0,  // 43: twinledger.v1.PropertyChange.section:type_name -> twinledger.v1.Section
-	45, // 44: twinledger.v1.PropertyChange.set:type_name -> twinledger.v1.Value
-	45, // 45: twinledger.v1.PropertyChange.increment:type_name -> twinledger.v1.Value
-	45, // 46: twinledger.v1.Relate.properties:type_name -> twinledger.v1.Value
-	5,  // 47: twinledger.v1.MigrateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	45, // 48: twinledger.v1.RaiseEvent.value:type_name -> twinledger.v1.Value
-	1,  // 49: twinledger.v1.AdmitIdentity.role:type_name -> twinledger.v1.Role
-	46, // 50: twinledger.v1.AdmitIdentity.endorsement:type_name -> twinledger.v1.Endorsement
-	46, // 51: twinledger.v1.RotateKey.endorsement:type_name -> twinledger.v1.Endorsement
-	47, // 52: twinledger.v1.PutAccessRule.rule:type_name -> twinledger.v1.AccessRule
-	48, // 53: twinledger.v1.DeleteAccessRule.effect:type_name -> twinledger.v1.Effect
-	49, // 54: twinledger.v1.PutSignOff.sign_off:type_name -> twinledger.v1.SignOff
-	45, // 55: twinledger.v1.SendCommand.value:type_name -> twinledger.v1.Value
-	45, // 56: twinledger.v1.AnswerCommand.result:type_name -> twinledger.v1.Value
-	47, // 57: twinledger.v1.PutFleetRule.rule:type_name -> twinledger.v1.AccessRule
-	48, // 58: twinledger.v1.DeleteFleetRule.effect:type_name -> twinledger.v1.Effect
-	2,  // 59: twinledger.v1.AskApproval.operations:type_name -> twinledger.v1.Operation
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	45, // 41: twinledger.v1.Operation.bind_series:type_name -> twinledger.v1.BindSeries
+	46, // 42: twinledger.v1.Operation.unshare_series:type_name -> twinledger.v1.UnshareSeries
+	47, // 43: twinledger.v1.Operation.erase_series:type_name -> twinledger.v1.EraseSeries
+	48, // 44: twinledger.v1.Operation.set_private_model:type_name -> twinledger.v1.SetPrivateModel
+	49, // 45: twinledger.v1.Operation.commit_segment:type_name -> twinledger.v1.CommitSegment
+	50, // 46: twinledger.v1.Operation.seal_day:type_name -> twinledger.v1.SealDay
+	51, // 47: twinledger.v1.Operation.answer_seal:type_name -> twinledger.v1.AnswerSeal
+	5,  // 48: twinledger.v1.CreateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	5,  // 49: twinledger.v1.UpdateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	0,  // 50: twinledger.v1.PropertyChange.section:type_name -> twinledger.v1.Section
+	52, // 51: twinledger.v1.PropertyChange.set:type_name -> twinledger.v1.Value
+	52, // 52: twinledger.v1.PropertyChange.increment:type_name -> twinledger.v1.Value
+	52, // 53: twinledger.v1.Relate.properties:type_name -> twinledger.v1.Value
+	5,  // 54: twinledger.v1.MigrateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	52, // 55: twinledger.v1.RaiseEvent.value:type_name -> twinledger.v1.Value
+	1,  // 56: twinledger.v1.AdmitIdentity.role:type_name -> twinledger.v1.Role
+	53, // 57: twinledger.v1.AdmitIdentity.endorsement:type_name -> twinledger.v1.Endorsement
+	53, // 58: twinledger.v1.RotateKey.endorsement:type_name -> twinledger.v1.Endorsement
+	54, // 59: twinledger.v1.PutAccessRule.rule:type_name -> twinledger.v1.AccessRule
+	55, // 60: twinledger.v1.DeleteAccessRule.effect:type_name -> twinledger.v1.Effect
+	56, // 61: twinledger.v1.PutSignOff.sign_off:type_name -> twinledger.v1.SignOff
+	52, // 62: twinledger.v1.SendCommand.value:type_name -> twinledger.v1.Value
+	52, // 63: twinledger.v1.AnswerCommand.result:type_name -> twinledger.v1.Value
+	54, // 64: twinledger.v1.PutFleetRule.rule:type_name -> twinledger.v1.AccessRule
+	55, // 65: twinledger.v1.DeleteFleetRule.effect:type_name -> twinledger.v1.Effect
+	2,  // 66: twinledger.v1.AskApproval.operations:type_name -> twinledger.v1.Operation
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_operation_proto_init() }
@@ -3250,6 +3392,7 @@ func file_twinledger_v1_operation_proto_init() {
 	file_twinledger_v1_content_proto_init()
 	file_twinledger_v1_governance_proto_init()
 	file_twinledger_v1_model_proto_init()
+	file_twinledger_v1_private_series_proto_init()
 	file_twinledger_v1_rule_proto_init()
 	file_twinledger_v1_telemetry_proto_init()
 	file_twinledger_v1_value_proto_init()
@@ -3295,6 +3438,13 @@ func file_twinledger_v1_operation_proto_init() {
 		(*Operation_CloseAlarm)(nil),
 		(*Operation_TriggerRule)(nil),
 		(*Operation_EndRule)(nil),
+		(*Operation_BindSeries)(nil),
+		(*Operation_UnshareSeries)(nil),
+		(*Operation_EraseSeries)(nil),
+		(*Operation_SetPrivateModel)(nil),
+		(*Operation_CommitSegment)(nil),
+		(*Operation_SealDay)(nil),
+		(*Operation_AnswerSeal)(nil),
 	}
 	file_twinledger_v1_operation_proto_msgTypes[1].OneofWrappers = []any{}
 	file_twinledger_v1_operation_proto_msgTypes[2].OneofWrappers = []any{}

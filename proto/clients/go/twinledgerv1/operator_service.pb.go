@@ -607,7 +607,9 @@ type GetStatusResponse struct {
 	// The first block of that version.
 	PendingProtocolHeight *uint64 `protobuf:"varint,33,opt,name=pending_protocol_height,json=pendingProtocolHeight,proto3,oneof" json:"pending_protocol_height,omitempty"`
 	// How fast its data grows. Absent in releases 1.0.0 and 1.1.0.
-	Growth        *Growth `protobuf:"bytes,34,opt,name=growth,proto3" json:"growth,omitempty"`
+	Growth *Growth `protobuf:"bytes,34,opt,name=growth,proto3" json:"growth,omitempty"`
+	// The private series that it holds; absent if there are none.
+	PrivateSeries *HeldSeries `protobuf:"bytes,35,opt,name=private_series,json=privateSeries,proto3" json:"private_series,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +878,13 @@ func (x *GetStatusResponse) GetPendingProtocolHeight() uint64 {
 func (x *GetStatusResponse) GetGrowth() *Growth {
 	if x != nil {
 		return x.Growth
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetPrivateSeries() *HeldSeries {
+	if x != nil {
+		return x.PrivateSeries
 	}
 	return nil
 }
@@ -1340,6 +1349,88 @@ func (x *ShutOutResponse) GetWarnings() []string {
 	return nil
 }
 
+// The private series that a node holds.
+type HeldSeries struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of their collections.
+	Collections uint64 `protobuf:"varint,1,opt,name=collections,proto3" json:"collections,omitempty"`
+	// The size of their segments and seals.
+	StoredBytes uint64 `protobuf:"varint,2,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// The files that it should have, and could not fetch.
+	MissingFiles uint64 `protobuf:"varint,3,opt,name=missing_files,json=missingFiles,proto3" json:"missing_files,omitempty"`
+	// The days whose segments a seal should have replaced by now.
+	OverdueDays uint64 `protobuf:"varint,4,opt,name=overdue_days,json=overdueDays,proto3" json:"overdue_days,omitempty"`
+	// The collections in which it or a mirror of its member has not carried out an erasure.
+	UnconfirmedErasures uint64 `protobuf:"varint,5,opt,name=unconfirmed_erasures,json=unconfirmedErasures,proto3" json:"unconfirmed_erasures,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *HeldSeries) Reset() {
+	*x = HeldSeries{}
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldSeries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldSeries) ProtoMessage() {}
+
+func (x *HeldSeries) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldSeries.ProtoReflect.Descriptor instead.
+func (*HeldSeries) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *HeldSeries) GetCollections() uint64 {
+	if x != nil {
+		return x.Collections
+	}
+	return 0
+}
+
+func (x *HeldSeries) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *HeldSeries) GetMissingFiles() uint64 {
+	if x != nil {
+		return x.MissingFiles
+	}
+	return 0
+}
+
+func (x *HeldSeries) GetOverdueDays() uint64 {
+	if x != nil {
+		return x.OverdueDays
+	}
+	return 0
+}
+
+func (x *HeldSeries) GetUnconfirmedErasures() uint64 {
+	if x != nil {
+		return x.UnconfirmedErasures
+	}
+	return 0
+}
+
 var File_twinledger_v1_operator_service_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_operator_service_proto_rawDesc = "" +
@@ -1375,7 +1466,7 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12$\n" +
 	"\x0evalid_until_us\x18\x02 \x01(\x03R\fvalidUntilUs\x12\x1b\n" +
 	"\tdays_left\x18\x03 \x01(\x05R\bdaysLeft\"\x12\n" +
-	"\x10GetStatusRequest\"\xb5\v\n" +
+	"\x10GetStatusRequest\"\xf7\v\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x19\n" +
@@ -1412,7 +1503,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\bprotocol\x18\x1f \x01(\rH\x05R\bprotocol\x88\x01\x01\x12.\n" +
 	"\x10pending_protocol\x18  \x01(\rH\x06R\x0fpendingProtocol\x88\x01\x01\x12;\n" +
 	"\x17pending_protocol_height\x18! \x01(\x04H\aR\x15pendingProtocolHeight\x88\x01\x01\x12-\n" +
-	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growthB\x13\n" +
+	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growth\x12@\n" +
+	"\x0eprivate_series\x18# \x01(\v2\x19.twinledger.v1.HeldSeriesR\rprivateSeriesB\x13\n" +
 	"\x11_certified_heightB\x10\n" +
 	"\x0e_signed_heightB\b\n" +
 	"\x06_readyB\x12\n" +
@@ -1450,7 +1542,14 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"G\n" +
 	"\x0fShutOutResponse\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings*\xa0\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xcc\x01\n" +
+	"\n" +
+	"HeldSeries\x12 \n" +
+	"\vcollections\x18\x01 \x01(\x04R\vcollections\x12!\n" +
+	"\fstored_bytes\x18\x02 \x01(\x04R\vstoredBytes\x12#\n" +
+	"\rmissing_files\x18\x03 \x01(\x04R\fmissingFiles\x12!\n" +
+	"\foverdue_days\x18\x04 \x01(\x04R\voverdueDays\x121\n" +
+	"\x14unconfirmed_erasures\x18\x05 \x01(\x04R\x13unconfirmedErasures*\xa0\x01\n" +
 	"\bNodeRole\x12\x19\n" +
 	"\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12NODE_ROLE_FOLLOWER\x10\x01\x12\x1b\n" +
@@ -1478,7 +1577,7 @@ func file_twinledger_v1_operator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_operator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(NodeRole)(0),                      // 0: twinledger.v1.NodeRole
 	(*PeerStatus)(nil),                 // 1: twinledger.v1.PeerStatus
@@ -1495,28 +1594,30 @@ var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(*DrainResponse)(nil),              // 12: twinledger.v1.DrainResponse
 	(*ShutOutRequest)(nil),             // 13: twinledger.v1.ShutOutRequest
 	(*ShutOutResponse)(nil),            // 14: twinledger.v1.ShutOutResponse
+	(*HeldSeries)(nil),                 // 15: twinledger.v1.HeldSeries
 }
 var file_twinledger_v1_operator_service_proto_depIdxs = []int32{
 	0,  // 0: twinledger.v1.GetStatusResponse.role:type_name -> twinledger.v1.NodeRole
 	1,  // 1: twinledger.v1.GetStatusResponse.peers:type_name -> twinledger.v1.PeerStatus
 	4,  // 2: twinledger.v1.GetStatusResponse.certificates:type_name -> twinledger.v1.CertificateValidity
 	7,  // 3: twinledger.v1.GetStatusResponse.growth:type_name -> twinledger.v1.Growth
-	8,  // 4: twinledger.v1.Growth.writers:type_name -> twinledger.v1.WriterShare
-	5,  // 5: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
-	9,  // 6: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
-	11, // 7: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
-	13, // 8: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
-	2,  // 9: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
-	6,  // 10: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
-	10, // 11: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
-	12, // 12: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
-	14, // 13: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
-	3,  // 14: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
-	10, // [10:15] is the sub-list for method output_type
-	5,  // [5:10] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	15, // 4: twinledger.v1.GetStatusResponse.private_series:type_name -> twinledger.v1.HeldSeries
+	8,  // 5: twinledger.v1.Growth.writers:type_name -> twinledger.v1.WriterShare
+	5,  // 6: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
+	9,  // 7: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
+	11, // 8: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
+	13, // 9: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
+	2,  // 10: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
+	6,  // 11: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
+	10, // 12: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
+	12, // 13: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
+	14, // 14: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
+	3,  // 15: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
+	11, // [11:16] is the sub-list for method output_type
+	6,  // [6:11] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_operator_service_proto_init() }
@@ -1543,7 +1644,7 @@ func file_twinledger_v1_operator_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_operator_service_proto_rawDesc), len(file_twinledger_v1_operator_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -852,6 +852,8 @@ type Twin struct {
 	Commands []*Command `protobuf:"bytes,11,rep,name=commands,proto3" json:"commands,omitempty"`
 	// Its private properties and files, erased ones included, ordered by path.
 	Contents []*ContentRecord `protobuf:"bytes,12,rep,name=contents,proto3" json:"contents,omitempty"`
+	// Protocol 3. Its private series, erased ones included, ordered by name.
+	PrivateSeries []*PrivateSeriesRecord `protobuf:"bytes,13,rep,name=private_series,json=privateSeries,proto3" json:"private_series,omitempty"`
 	// True when it has parts that the caller may not read.
 	Partial       bool `protobuf:"varint,20,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -972,11 +974,91 @@ func (x *Twin) GetContents() []*ContentRecord {
 	return nil
 }
 
+func (x *Twin) GetPrivateSeries() []*PrivateSeriesRecord {
+	if x != nil {
+		return x.PrivateSeries
+	}
+	return nil
+}
+
 func (x *Twin) GetPartial() bool {
 	if x != nil {
 		return x.Partial
 	}
 	return false
+}
+
+// The ledger's record of a private series. Its samples are with its readers.
+type PrivateSeriesRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its position among its twin's private series.
+	Number uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// Its periods with their readers, oldest first.
+	Bindings []*PrivateSeriesRecord_Binding `protobuf:"bytes,3,rep,name=bindings,proto3" json:"bindings,omitempty"`
+	// The last change of these.
+	Origin        *Origin `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrivateSeriesRecord) Reset() {
+	*x = PrivateSeriesRecord{}
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrivateSeriesRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrivateSeriesRecord) ProtoMessage() {}
+
+func (x *PrivateSeriesRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrivateSeriesRecord.ProtoReflect.Descriptor instead.
+func (*PrivateSeriesRecord) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PrivateSeriesRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PrivateSeriesRecord) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord) GetBindings() []*PrivateSeriesRecord_Binding {
+	if x != nil {
+		return x.Bindings
+	}
+	return nil
+}
+
+func (x *PrivateSeriesRecord) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
 }
 
 // One update of one twin, as GetHistory and Watch return it.
@@ -1006,7 +1088,7 @@ type TwinUpdate struct {
 
 func (x *TwinUpdate) Reset() {
 	*x = TwinUpdate{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1100,7 @@ func (x *TwinUpdate) String() string {
 func (*TwinUpdate) ProtoMessage() {}
 
 func (x *TwinUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1113,7 @@ func (x *TwinUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinUpdate.ProtoReflect.Descriptor instead.
 func (*TwinUpdate) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{9}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TwinUpdate) GetTwinId() string {
@@ -1106,7 +1188,7 @@ type GetTwinRequest struct {
 
 func (x *GetTwinRequest) Reset() {
 	*x = GetTwinRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1200,7 @@ func (x *GetTwinRequest) String() string {
 func (*GetTwinRequest) ProtoMessage() {}
 
 func (x *GetTwinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1213,7 @@ func (x *GetTwinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinRequest.ProtoReflect.Descriptor instead.
 func (*GetTwinRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{10}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetTwinRequest) GetTwinId() string {
@@ -1168,7 +1250,7 @@ type GetTwinResponse struct {
 
 func (x *GetTwinResponse) Reset() {
 	*x = GetTwinResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1262,7 @@ func (x *GetTwinResponse) String() string {
 func (*GetTwinResponse) ProtoMessage() {}
 
 func (x *GetTwinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1275,7 @@ func (x *GetTwinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinResponse.ProtoReflect.Descriptor instead.
 func (*GetTwinResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{11}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetTwinResponse) GetTwin() *Twin {
@@ -1221,7 +1303,7 @@ type GetTwinsRequest struct {
 
 func (x *GetTwinsRequest) Reset() {
 	*x = GetTwinsRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[12]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1315,7 @@ func (x *GetTwinsRequest) String() string {
 func (*GetTwinsRequest) ProtoMessage() {}
 
 func (x *GetTwinsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[12]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1328,7 @@ func (x *GetTwinsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinsRequest.ProtoReflect.Descriptor instead.
 func (*GetTwinsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{12}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetTwinsRequest) GetRequests() []*GetTwinRequest {
@@ -1267,7 +1349,7 @@ type GetTwinsResponse struct {
 
 func (x *GetTwinsResponse) Reset() {
 	*x = GetTwinsResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[13]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1361,7 @@ func (x *GetTwinsResponse) String() string {
 func (*GetTwinsResponse) ProtoMessage() {}
 
 func (x *GetTwinsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[13]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1374,7 @@ func (x *GetTwinsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinsResponse.ProtoReflect.Descriptor instead.
 func (*GetTwinsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{13}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetTwinsResponse) GetResponses() []*GetTwinResponse {
@@ -1329,7 +1411,7 @@ type ListTwinsRequest struct {
 
 func (x *ListTwinsRequest) Reset() {
 	*x = ListTwinsRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[14]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1423,7 @@ func (x *ListTwinsRequest) String() string {
 func (*ListTwinsRequest) ProtoMessage() {}
 
 func (x *ListTwinsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[14]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1436,7 @@ func (x *ListTwinsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTwinsRequest.ProtoReflect.Descriptor instead.
 func (*ListTwinsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{14}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListTwinsRequest) GetPrefix() string {
@@ -1431,7 +1513,7 @@ type ListTwinsResponse struct {
 
 func (x *ListTwinsResponse) Reset() {
 	*x = ListTwinsResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[15]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1525,7 @@ func (x *ListTwinsResponse) String() string {
 func (*ListTwinsResponse) ProtoMessage() {}
 
 func (x *ListTwinsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[15]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1538,7 @@ func (x *ListTwinsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTwinsResponse.ProtoReflect.Descriptor instead.
 func (*ListTwinsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{15}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListTwinsResponse) GetTwins() []*Twin {
@@ -1498,7 +1580,7 @@ type TwinSignOffs struct {
 
 func (x *TwinSignOffs) Reset() {
 	*x = TwinSignOffs{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1592,7 @@ func (x *TwinSignOffs) String() string {
 func (*TwinSignOffs) ProtoMessage() {}
 
 func (x *TwinSignOffs) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1605,7 @@ func (x *TwinSignOffs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinSignOffs.ProtoReflect.Descriptor instead.
 func (*TwinSignOffs) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{16}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TwinSignOffs) GetSignOffs() []*SignOff {
@@ -1548,7 +1630,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1642,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1655,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{17}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetHistoryRequest) GetTwinId() string {
@@ -1613,7 +1695,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1707,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1720,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{18}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetHistoryResponse) GetUpdates() []*TwinUpdate {
@@ -1679,14 +1761,17 @@ type GetTotalsRequest struct {
 	MinHeight uint64 `protobuf:"varint,6,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
 	// Answer for each of these months, days or hours of the range instead, at most 1,000. They are
 	// named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
-	Periods       []string `protobuf:"bytes,7,rep,name=periods,proto3" json:"periods,omitempty"`
+	Periods []string `protobuf:"bytes,7,rep,name=periods,proto3" json:"periods,omitempty"`
+	// Of a private series, count the samples from before it was private. Without this it is refused
+	// with SERIES_IS_PRIVATE. LedgerService.Prove has its other samples.
+	PublicPart    bool `protobuf:"varint,8,opt,name=public_part,json=publicPart,proto3" json:"public_part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTotalsRequest) Reset() {
 	*x = GetTotalsRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1783,7 @@ func (x *GetTotalsRequest) String() string {
 func (*GetTotalsRequest) ProtoMessage() {}
 
 func (x *GetTotalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1796,7 @@ func (x *GetTotalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTotalsRequest.ProtoReflect.Descriptor instead.
 func (*GetTotalsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{19}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetTotalsRequest) GetTwinId() string {
@@ -1763,6 +1848,13 @@ func (x *GetTotalsRequest) GetPeriods() []string {
 	return nil
 }
 
+func (x *GetTotalsRequest) GetPublicPart() bool {
+	if x != nil {
+		return x.PublicPart
+	}
+	return false
+}
+
 // The totals of a series over whole hours, by the times of its samples.
 type Totals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1796,7 +1888,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1900,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1913,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{20}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Totals) GetFromUs() int64 {
@@ -1914,14 +2006,16 @@ type GetTotalsResponse struct {
 	// One for the whole range, or one for each hour or named period in order, empty ones included.
 	Totals []*Totals `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
 	// The height they were read at.
-	Height        uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
+	Height uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
+	// True when the series is private, so that these are only its `public_part`.
+	IsPrivate     bool `protobuf:"varint,3,opt,name=is_private,json=isPrivate,proto3" json:"is_private,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTotalsResponse) Reset() {
 	*x = GetTotalsResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2027,7 @@ func (x *GetTotalsResponse) String() string {
 func (*GetTotalsResponse) ProtoMessage() {}
 
 func (x *GetTotalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2040,7 @@ func (x *GetTotalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTotalsResponse.ProtoReflect.Descriptor instead.
 func (*GetTotalsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{21}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetTotalsResponse) GetTotals() []*Totals {
@@ -1961,6 +2055,13 @@ func (x *GetTotalsResponse) GetHeight() uint64 {
 		return x.Height
 	}
 	return 0
+}
+
+func (x *GetTotalsResponse) GetIsPrivate() bool {
+	if x != nil {
+		return x.IsPrivate
+	}
+	return false
 }
 
 // Asks for the twins upstream or downstream of a twin.
@@ -1982,7 +2083,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2095,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2108,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{22}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TraceRequest) GetTwinId() string {
@@ -2062,7 +2163,7 @@ type TracedTwin struct {
 
 func (x *TracedTwin) Reset() {
 	*x = TracedTwin{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2175,7 @@ func (x *TracedTwin) String() string {
 func (*TracedTwin) ProtoMessage() {}
 
 func (x *TracedTwin) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2188,7 @@ func (x *TracedTwin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TracedTwin.ProtoReflect.Descriptor instead.
 func (*TracedTwin) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{23}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TracedTwin) GetTwinId() string {
@@ -2133,7 +2234,7 @@ type TracedRelationship struct {
 
 func (x *TracedRelationship) Reset() {
 	*x = TracedRelationship{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2246,7 @@ func (x *TracedRelationship) String() string {
 func (*TracedRelationship) ProtoMessage() {}
 
 func (x *TracedRelationship) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2259,7 @@ func (x *TracedRelationship) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TracedRelationship.ProtoReflect.Descriptor instead.
 func (*TracedRelationship) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{24}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TracedRelationship) GetSourceId() string {
@@ -2199,7 +2300,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2312,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2325,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{25}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TraceResponse) GetTwins() []*TracedTwin {
@@ -2270,7 +2371,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2383,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2396,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{26}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchRequest) GetTwinIds() []string {
@@ -2334,7 +2435,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2447,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2460,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{27}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchResponse) GetUpdates() []*TwinUpdate {
@@ -2387,7 +2488,7 @@ type GetAccessRequest struct {
 
 func (x *GetAccessRequest) Reset() {
 	*x = GetAccessRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2500,7 @@ func (x *GetAccessRequest) String() string {
 func (*GetAccessRequest) ProtoMessage() {}
 
 func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2513,7 @@ func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessRequest.ProtoReflect.Descriptor instead.
 func (*GetAccessRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{28}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetAccessRequest) GetTwinId() string {
@@ -2444,7 +2545,7 @@ type GetAccessResponse struct {
 
 func (x *GetAccessResponse) Reset() {
 	*x = GetAccessResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2557,7 @@ func (x *GetAccessResponse) String() string {
 func (*GetAccessResponse) ProtoMessage() {}
 
 func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2570,7 @@ func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessResponse.ProtoReflect.Descriptor instead.
 func (*GetAccessResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{29}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetAccessResponse) GetOwner() string {
@@ -2527,7 +2628,7 @@ type FleetRule struct {
 
 func (x *FleetRule) Reset() {
 	*x = FleetRule{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2640,7 @@ func (x *FleetRule) String() string {
 func (*FleetRule) ProtoMessage() {}
 
 func (x *FleetRule) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2653,7 @@ func (x *FleetRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRule.ProtoReflect.Descriptor instead.
 func (*FleetRule) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{30}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FleetRule) GetModel() string {
@@ -2580,7 +2681,7 @@ type GetFleetRulesRequest struct {
 
 func (x *GetFleetRulesRequest) Reset() {
 	*x = GetFleetRulesRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2693,7 @@ func (x *GetFleetRulesRequest) String() string {
 func (*GetFleetRulesRequest) ProtoMessage() {}
 
 func (x *GetFleetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2706,7 @@ func (x *GetFleetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetFleetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{31}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetFleetRulesRequest) GetMember() string {
@@ -2628,7 +2729,7 @@ type GetFleetRulesResponse struct {
 
 func (x *GetFleetRulesResponse) Reset() {
 	*x = GetFleetRulesResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2741,7 @@ func (x *GetFleetRulesResponse) String() string {
 func (*GetFleetRulesResponse) ProtoMessage() {}
 
 func (x *GetFleetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2754,7 @@ func (x *GetFleetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetFleetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{32}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetFleetRulesResponse) GetRules() []*FleetRule {
@@ -2685,7 +2786,7 @@ type ExplainAccessRequest struct {
 
 func (x *ExplainAccessRequest) Reset() {
 	*x = ExplainAccessRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2798,7 @@ func (x *ExplainAccessRequest) String() string {
 func (*ExplainAccessRequest) ProtoMessage() {}
 
 func (x *ExplainAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2811,7 @@ func (x *ExplainAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAccessRequest.ProtoReflect.Descriptor instead.
 func (*ExplainAccessRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{33}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainAccessRequest) GetTwinId() string {
@@ -2755,7 +2856,7 @@ type AccessDecision struct {
 
 func (x *AccessDecision) Reset() {
 	*x = AccessDecision{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2868,7 @@ func (x *AccessDecision) String() string {
 func (*AccessDecision) ProtoMessage() {}
 
 func (x *AccessDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2881,7 @@ func (x *AccessDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessDecision.ProtoReflect.Descriptor instead.
 func (*AccessDecision) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{34}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AccessDecision) GetPermission() Permission {
@@ -2839,7 +2940,7 @@ type ExplainAccessResponse struct {
 
 func (x *ExplainAccessResponse) Reset() {
 	*x = ExplainAccessResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +2952,7 @@ func (x *ExplainAccessResponse) String() string {
 func (*ExplainAccessResponse) ProtoMessage() {}
 
 func (x *ExplainAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +2965,7 @@ func (x *ExplainAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAccessResponse.ProtoReflect.Descriptor instead.
 func (*ExplainAccessResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{35}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainAccessResponse) GetDecisions() []*AccessDecision {
@@ -2894,7 +2995,7 @@ type TwinMove struct {
 
 func (x *TwinMove) Reset() {
 	*x = TwinMove{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +3007,7 @@ func (x *TwinMove) String() string {
 func (*TwinMove) ProtoMessage() {}
 
 func (x *TwinMove) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +3020,7 @@ func (x *TwinMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinMove.ProtoReflect.Descriptor instead.
 func (*TwinMove) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{36}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TwinMove) GetOwner() string {
@@ -2954,7 +3055,7 @@ type GetTwinRulesRequest struct {
 
 func (x *GetTwinRulesRequest) Reset() {
 	*x = GetTwinRulesRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3067,7 @@ func (x *GetTwinRulesRequest) String() string {
 func (*GetTwinRulesRequest) ProtoMessage() {}
 
 func (x *GetTwinRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3080,7 @@ func (x *GetTwinRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetTwinRulesRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{37}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetTwinRulesRequest) GetTwinId() string {
@@ -3027,7 +3128,7 @@ type FanOutProgress struct {
 
 func (x *FanOutProgress) Reset() {
 	*x = FanOutProgress{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3140,7 @@ func (x *FanOutProgress) String() string {
 func (*FanOutProgress) ProtoMessage() {}
 
 func (x *FanOutProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3153,7 @@ func (x *FanOutProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FanOutProgress.ProtoReflect.Descriptor instead.
 func (*FanOutProgress) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{38}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FanOutProgress) GetDone() uint64 {
@@ -3100,7 +3201,7 @@ type TwinRule struct {
 
 func (x *TwinRule) Reset() {
 	*x = TwinRule{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3213,7 @@ func (x *TwinRule) String() string {
 func (*TwinRule) ProtoMessage() {}
 
 func (x *TwinRule) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3226,7 @@ func (x *TwinRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinRule.ProtoReflect.Descriptor instead.
 func (*TwinRule) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{39}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TwinRule) GetVersion() string {
@@ -3174,7 +3275,7 @@ type GetTwinRulesResponse struct {
 
 func (x *GetTwinRulesResponse) Reset() {
 	*x = GetTwinRulesResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3186,7 +3287,7 @@ func (x *GetTwinRulesResponse) String() string {
 func (*GetTwinRulesResponse) ProtoMessage() {}
 
 func (x *GetTwinRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3199,7 +3300,7 @@ func (x *GetTwinRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetTwinRulesResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{40}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetTwinRulesResponse) GetRules() []*TwinRule {
@@ -3228,6 +3329,197 @@ func (x *GetTwinRulesResponse) GetHasMoreReaders() bool {
 		return x.HasMoreReaders
 	}
 	return false
+}
+
+// Who may read one period. A height of 0 means never.
+type PrivateSeriesRecord_Binding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin's owner when it began.
+	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The subjects with which it began, ascending.
+	Readers []string `protobuf:"bytes,2,rep,name=readers,proto3" json:"readers,omitempty"`
+	// How many days after its end a day's samples are destroyed. 0: never.
+	KeepDays uint32 `protobuf:"varint,3,opt,name=keep_days,json=keepDays,proto3" json:"keep_days,omitempty"`
+	// The beginning of its period, by the samples' own time.
+	FromUs int64 `protobuf:"varint,4,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
+	// The end of that period; the end of the year 9999 until it has ended.
+	ToUs int64 `protobuf:"varint,5,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`
+	// The height that made it.
+	Begun uint64 `protobuf:"varint,6,opt,name=begun,proto3" json:"begun,omitempty"`
+	// The height that ended its period. It still takes late samples.
+	Ended uint64 `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`
+	// The height after which it takes no samples.
+	Closed uint64 `protobuf:"varint,8,opt,name=closed,proto3" json:"closed,omitempty"`
+	// The readers who lost it, in order.
+	Removed []*PrivateSeriesRecord_Removal `protobuf:"bytes,9,rep,name=removed,proto3" json:"removed,omitempty"`
+	// The height that erased it.
+	Erased uint64 `protobuf:"varint,10,opt,name=erased,proto3" json:"erased,omitempty"`
+	// The first height after it began at which the twin was transferred.
+	Sold          uint64 `protobuf:"varint,11,opt,name=sold,proto3" json:"sold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrivateSeriesRecord_Binding) Reset() {
+	*x = PrivateSeriesRecord_Binding{}
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrivateSeriesRecord_Binding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrivateSeriesRecord_Binding) ProtoMessage() {}
+
+func (x *PrivateSeriesRecord_Binding) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrivateSeriesRecord_Binding.ProtoReflect.Descriptor instead.
+func (*PrivateSeriesRecord_Binding) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{9, 0}
+}
+
+func (x *PrivateSeriesRecord_Binding) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *PrivateSeriesRecord_Binding) GetReaders() []string {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
+}
+
+func (x *PrivateSeriesRecord_Binding) GetKeepDays() uint32 {
+	if x != nil {
+		return x.KeepDays
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetFromUs() int64 {
+	if x != nil {
+		return x.FromUs
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetToUs() int64 {
+	if x != nil {
+		return x.ToUs
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetBegun() uint64 {
+	if x != nil {
+		return x.Begun
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetEnded() uint64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetClosed() uint64 {
+	if x != nil {
+		return x.Closed
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetRemoved() []*PrivateSeriesRecord_Removal {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *PrivateSeriesRecord_Binding) GetErased() uint64 {
+	if x != nil {
+		return x.Erased
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetSold() uint64 {
+	if x != nil {
+		return x.Sold
+	}
+	return 0
+}
+
+// The removal of a reader.
+type PrivateSeriesRecord_Removal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The subject.
+	Reader string `protobuf:"bytes,1,opt,name=reader,proto3" json:"reader,omitempty"`
+	// Its block.
+	Height        uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrivateSeriesRecord_Removal) Reset() {
+	*x = PrivateSeriesRecord_Removal{}
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrivateSeriesRecord_Removal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrivateSeriesRecord_Removal) ProtoMessage() {}
+
+func (x *PrivateSeriesRecord_Removal) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrivateSeriesRecord_Removal.ProtoReflect.Descriptor instead.
+func (*PrivateSeriesRecord_Removal) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{9, 1}
+}
+
+func (x *PrivateSeriesRecord_Removal) GetReader() string {
+	if x != nil {
+		return x.Reader
+	}
+	return ""
+}
+
+func (x *PrivateSeriesRecord_Removal) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
 }
 
 var File_twinledger_v1_twin_service_proto protoreflect.FileDescriptor
@@ -3293,7 +3585,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\rContentHolder\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x14\n" +
-	"\x05asked\x18\x03 \x01(\x04R\x05asked\"\xf8\x03\n" +
+	"\x05asked\x18\x03 \x01(\x04R\x05asked\"\xc3\x04\n" +
 	"\x04Twin\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x14\n" +
@@ -3309,8 +3601,30 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x06series\x18\n" +
 	" \x03(\v2\x15.twinledger.v1.SeriesR\x06series\x122\n" +
 	"\bcommands\x18\v \x03(\v2\x16.twinledger.v1.CommandR\bcommands\x128\n" +
-	"\bcontents\x18\f \x03(\v2\x1c.twinledger.v1.ContentRecordR\bcontents\x12\x18\n" +
-	"\apartial\x18\x14 \x01(\bR\apartial\"\xa4\x02\n" +
+	"\bcontents\x18\f \x03(\v2\x1c.twinledger.v1.ContentRecordR\bcontents\x12I\n" +
+	"\x0eprivate_series\x18\r \x03(\v2\".twinledger.v1.PrivateSeriesRecordR\rprivateSeries\x12\x18\n" +
+	"\apartial\x18\x14 \x01(\bR\apartial\"\xb0\x04\n" +
+	"\x13PrivateSeriesRecord\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12F\n" +
+	"\bbindings\x18\x03 \x03(\v2*.twinledger.v1.PrivateSeriesRecord.BindingR\bbindings\x12-\n" +
+	"\x06origin\x18\x04 \x01(\v2\x15.twinledger.v1.OriginR\x06origin\x1a\xba\x02\n" +
+	"\aBinding\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
+	"\areaders\x18\x02 \x03(\tR\areaders\x12\x1b\n" +
+	"\tkeep_days\x18\x03 \x01(\rR\bkeepDays\x12\x17\n" +
+	"\afrom_us\x18\x04 \x01(\x03R\x06fromUs\x12\x13\n" +
+	"\x05to_us\x18\x05 \x01(\x03R\x04toUs\x12\x14\n" +
+	"\x05begun\x18\x06 \x01(\x04R\x05begun\x12\x14\n" +
+	"\x05ended\x18\a \x01(\x04R\x05ended\x12\x16\n" +
+	"\x06closed\x18\b \x01(\x04R\x06closed\x12D\n" +
+	"\aremoved\x18\t \x03(\v2*.twinledger.v1.PrivateSeriesRecord.RemovalR\aremoved\x12\x16\n" +
+	"\x06erased\x18\n" +
+	" \x01(\x04R\x06erased\x12\x12\n" +
+	"\x04sold\x18\v \x01(\x04R\x04sold\x1a9\n" +
+	"\aRemoval\x12\x16\n" +
+	"\x06reader\x18\x01 \x01(\tR\x06reader\x12\x16\n" +
+	"\x06height\x18\x02 \x01(\x04R\x06height\"\xa4\x02\n" +
 	"\n" +
 	"TwinUpdate\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x18\n" +
@@ -3358,7 +3672,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x12GetHistoryResponse\x123\n" +
 	"\aupdates\x18\x01 \x03(\v2\x19.twinledger.v1.TwinUpdateR\aupdates\x12'\n" +
 	"\x0fcurrent_version\x18\x02 \x01(\x04R\x0ecurrentVersion\x12\x16\n" +
-	"\x06height\x18\x03 \x01(\x04R\x06height\"\xc2\x01\n" +
+	"\x06height\x18\x03 \x01(\x04R\x06height\"\xe3\x01\n" +
 	"\x10GetTotalsRequest\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
 	"\x06series\x18\x02 \x01(\tR\x06series\x12\x17\n" +
@@ -3367,7 +3681,9 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x06hourly\x18\x05 \x01(\bR\x06hourly\x12\x1d\n" +
 	"\n" +
 	"min_height\x18\x06 \x01(\x04R\tminHeight\x12\x18\n" +
-	"\aperiods\x18\a \x03(\tR\aperiods\"\xe8\x02\n" +
+	"\aperiods\x18\a \x03(\tR\aperiods\x12\x1f\n" +
+	"\vpublic_part\x18\b \x01(\bR\n" +
+	"publicPart\"\xe8\x02\n" +
 	"\x06Totals\x12\x17\n" +
 	"\afrom_us\x18\x01 \x01(\x03R\x06fromUs\x12\x13\n" +
 	"\x05to_us\x18\x02 \x01(\x03R\x04toUs\x12\x14\n" +
@@ -3381,10 +3697,12 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x06digest\x18\n" +
 	" \x01(\fR\x06digest\x12 \n" +
 	"\vcorrections\x18\v \x01(\x04R\vcorrections\x12\x1c\n" +
-	"\trevisions\x18\f \x01(\x04R\trevisions\"Z\n" +
+	"\trevisions\x18\f \x01(\x04R\trevisions\"y\n" +
 	"\x11GetTotalsResponse\x12-\n" +
 	"\x06totals\x18\x01 \x03(\v2\x15.twinledger.v1.TotalsR\x06totals\x12\x16\n" +
-	"\x06height\x18\x02 \x01(\x04R\x06height\"\xaf\x01\n" +
+	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x1d\n" +
+	"\n" +
+	"is_private\x18\x03 \x01(\bR\tisPrivate\"\xaf\x01\n" +
 	"\fTraceRequest\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x126\n" +
 	"\tdirection\x18\x02 \x01(\x0e2\x18.twinledger.v1.DirectionR\tdirection\x12\x1b\n" +
@@ -3511,69 +3829,72 @@ func file_twinledger_v1_twin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_twin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_twinledger_v1_twin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_twinledger_v1_twin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_twinledger_v1_twin_service_proto_goTypes = []any{
-	(Direction)(0),                // 0: twinledger.v1.Direction
-	(Ground)(0),                   // 1: twinledger.v1.Ground
-	(*Cursor)(nil),                // 2: twinledger.v1.Cursor
-	(*Origin)(nil),                // 3: twinledger.v1.Origin
-	(*Property)(nil),              // 4: twinledger.v1.Property
-	(*Relationship)(nil),          // 5: twinledger.v1.Relationship
-	(*Series)(nil),                // 6: twinledger.v1.Series
-	(*Command)(nil),               // 7: twinledger.v1.Command
-	(*ContentRecord)(nil),         // 8: twinledger.v1.ContentRecord
-	(*ContentHolder)(nil),         // 9: twinledger.v1.ContentHolder
-	(*Twin)(nil),                  // 10: twinledger.v1.Twin
-	(*TwinUpdate)(nil),            // 11: twinledger.v1.TwinUpdate
-	(*GetTwinRequest)(nil),        // 12: twinledger.v1.GetTwinRequest
-	(*GetTwinResponse)(nil),       // 13: twinledger.v1.GetTwinResponse
-	(*GetTwinsRequest)(nil),       // 14: twinledger.v1.GetTwinsRequest
-	(*GetTwinsResponse)(nil),      // 15: twinledger.v1.GetTwinsResponse
-	(*ListTwinsRequest)(nil),      // 16: twinledger.v1.ListTwinsRequest
-	(*ListTwinsResponse)(nil),     // 17: twinledger.v1.ListTwinsResponse
-	(*TwinSignOffs)(nil),          // 18: twinledger.v1.TwinSignOffs
-	(*GetHistoryRequest)(nil),     // 19: twinledger.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),    // 20: twinledger.v1.GetHistoryResponse
-	(*GetTotalsRequest)(nil),      // 21: twinledger.v1.GetTotalsRequest
-	(*Totals)(nil),                // 22: twinledger.v1.Totals
-	(*GetTotalsResponse)(nil),     // 23: twinledger.v1.GetTotalsResponse
-	(*TraceRequest)(nil),          // 24: twinledger.v1.TraceRequest
-	(*TracedTwin)(nil),            // 25: twinledger.v1.TracedTwin
-	(*TracedRelationship)(nil),    // 26: twinledger.v1.TracedRelationship
-	(*TraceResponse)(nil),         // 27: twinledger.v1.TraceResponse
-	(*WatchRequest)(nil),          // 28: twinledger.v1.WatchRequest
-	(*WatchResponse)(nil),         // 29: twinledger.v1.WatchResponse
-	(*GetAccessRequest)(nil),      // 30: twinledger.v1.GetAccessRequest
-	(*GetAccessResponse)(nil),     // 31: twinledger.v1.GetAccessResponse
-	(*FleetRule)(nil),             // 32: twinledger.v1.FleetRule
-	(*GetFleetRulesRequest)(nil),  // 33: twinledger.v1.GetFleetRulesRequest
-	(*GetFleetRulesResponse)(nil), // 34: twinledger.v1.GetFleetRulesResponse
-	(*ExplainAccessRequest)(nil),  // 35: twinledger.v1.ExplainAccessRequest
-	(*AccessDecision)(nil),        // 36: twinledger.v1.AccessDecision
-	(*ExplainAccessResponse)(nil), // 37: twinledger.v1.ExplainAccessResponse
-	(*TwinMove)(nil),              // 38: twinledger.v1.TwinMove
-	(*GetTwinRulesRequest)(nil),   // 39: twinledger.v1.GetTwinRulesRequest
-	(*FanOutProgress)(nil),        // 40: twinledger.v1.FanOutProgress
-	(*TwinRule)(nil),              // 41: twinledger.v1.TwinRule
-	(*GetTwinRulesResponse)(nil),  // 42: twinledger.v1.GetTwinRulesResponse
-	(Section)(0),                  // 43: twinledger.v1.Section
-	(*Value)(nil),                 // 44: twinledger.v1.Value
-	(*Operation)(nil),             // 45: twinledger.v1.Operation
-	(*SignOff)(nil),               // 46: twinledger.v1.SignOff
-	(*AccessRule)(nil),            // 47: twinledger.v1.AccessRule
-	(Permission)(0),               // 48: twinledger.v1.Permission
+	(Direction)(0),                      // 0: twinledger.v1.Direction
+	(Ground)(0),                         // 1: twinledger.v1.Ground
+	(*Cursor)(nil),                      // 2: twinledger.v1.Cursor
+	(*Origin)(nil),                      // 3: twinledger.v1.Origin
+	(*Property)(nil),                    // 4: twinledger.v1.Property
+	(*Relationship)(nil),                // 5: twinledger.v1.Relationship
+	(*Series)(nil),                      // 6: twinledger.v1.Series
+	(*Command)(nil),                     // 7: twinledger.v1.Command
+	(*ContentRecord)(nil),               // 8: twinledger.v1.ContentRecord
+	(*ContentHolder)(nil),               // 9: twinledger.v1.ContentHolder
+	(*Twin)(nil),                        // 10: twinledger.v1.Twin
+	(*PrivateSeriesRecord)(nil),         // 11: twinledger.v1.PrivateSeriesRecord
+	(*TwinUpdate)(nil),                  // 12: twinledger.v1.TwinUpdate
+	(*GetTwinRequest)(nil),              // 13: twinledger.v1.GetTwinRequest
+	(*GetTwinResponse)(nil),             // 14: twinledger.v1.GetTwinResponse
+	(*GetTwinsRequest)(nil),             // 15: twinledger.v1.GetTwinsRequest
+	(*GetTwinsResponse)(nil),            // 16: twinledger.v1.GetTwinsResponse
+	(*ListTwinsRequest)(nil),            // 17: twinledger.v1.ListTwinsRequest
+	(*ListTwinsResponse)(nil),           // 18: twinledger.v1.ListTwinsResponse
+	(*TwinSignOffs)(nil),                // 19: twinledger.v1.TwinSignOffs
+	(*GetHistoryRequest)(nil),           // 20: twinledger.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),          // 21: twinledger.v1.GetHistoryResponse
+	(*GetTotalsRequest)(nil),            // 22: twinledger.v1.GetTotalsRequest
+	(*Totals)(nil),                      // 23: twinledger.v1.Totals
+	(*GetTotalsResponse)(nil),           // 24: twinledger.v1.GetTotalsResponse
+	(*TraceRequest)(nil),                // 25: twinledger.v1.TraceRequest
+	(*TracedTwin)(nil),                  // 26: twinledger.v1.TracedTwin
+	(*TracedRelationship)(nil),          // 27: twinledger.v1.TracedRelationship
+	(*TraceResponse)(nil),               // 28: twinledger.v1.TraceResponse
+	(*WatchRequest)(nil),                // 29: twinledger.v1.WatchRequest
+	(*WatchResponse)(nil),               // 30: twinledger.v1.WatchResponse
+	(*GetAccessRequest)(nil),            // 31: twinledger.v1.GetAccessRequest
+	(*GetAccessResponse)(nil),           // 32: twinledger.v1.GetAccessResponse
+	(*FleetRule)(nil),                   // 33: twinledger.v1.FleetRule
+	(*GetFleetRulesRequest)(nil),        // 34: twinledger.v1.GetFleetRulesRequest
+	(*GetFleetRulesResponse)(nil),       // 35: twinledger.v1.GetFleetRulesResponse
+	(*ExplainAccessRequest)(nil),        // 36: twinledger.v1.ExplainAccessRequest
+	(*AccessDecision)(nil),              // 37: twinledger.v1.AccessDecision
+	(*ExplainAccessResponse)(nil),       // 38: twinledger.v1.ExplainAccessResponse
+	(*TwinMove)(nil),                    // 39: twinledger.v1.TwinMove
+	(*GetTwinRulesRequest)(nil),         // 40: twinledger.v1.GetTwinRulesRequest
+	(*FanOutProgress)(nil),              // 41: twinledger.v1.FanOutProgress
+	(*TwinRule)(nil),                    // 42: twinledger.v1.TwinRule
+	(*GetTwinRulesResponse)(nil),        // 43: twinledger.v1.GetTwinRulesResponse
+	(*PrivateSeriesRecord_Binding)(nil), // 44: twinledger.v1.PrivateSeriesRecord.Binding
+	(*PrivateSeriesRecord_Removal)(nil), // 45: twinledger.v1.PrivateSeriesRecord.Removal
+	(Section)(0),                        // 46: twinledger.v1.Section
+	(*Value)(nil),                       // 47: twinledger.v1.Value
+	(*Operation)(nil),                   // 48: twinledger.v1.Operation
+	(*SignOff)(nil),                     // 49: twinledger.v1.SignOff
+	(*AccessRule)(nil),                  // 50: twinledger.v1.AccessRule
+	(Permission)(0),                     // 51: twinledger.v1.Permission
 }
 var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	2,  // 0: twinledger.v1.Origin.cursor:type_name -> twinledger.v1.Cursor
-	43, // 1: twinledger.v1.Property.section:type_name -> twinledger.v1.Section
-	44, // 2: twinledger.v1.Property.value:type_name -> twinledger.v1.Value
+	46, // 1: twinledger.v1.Property.section:type_name -> twinledger.v1.Section
+	47, // 2: twinledger.v1.Property.value:type_name -> twinledger.v1.Value
 	3,  // 3: twinledger.v1.Property.origin:type_name -> twinledger.v1.Origin
 	3,  // 4: twinledger.v1.Relationship.origin:type_name -> twinledger.v1.Origin
-	44, // 5: twinledger.v1.Relationship.properties:type_name -> twinledger.v1.Value
-	44, // 6: twinledger.v1.Series.value:type_name -> twinledger.v1.Value
+	47, // 5: twinledger.v1.Relationship.properties:type_name -> twinledger.v1.Value
+	47, // 6: twinledger.v1.Series.value:type_name -> twinledger.v1.Value
 	3,  // 7: twinledger.v1.Series.origin:type_name -> twinledger.v1.Origin
-	44, // 8: twinledger.v1.Command.value:type_name -> twinledger.v1.Value
-	44, // 9: twinledger.v1.Command.result:type_name -> twinledger.v1.Value
+	47, // 8: twinledger.v1.Command.value:type_name -> twinledger.v1.Value
+	47, // 9: twinledger.v1.Command.result:type_name -> twinledger.v1.Value
 	3,  // 10: twinledger.v1.Command.origin:type_name -> twinledger.v1.Origin
 	3,  // 11: twinledger.v1.ContentRecord.origin:type_name -> twinledger.v1.Origin
 	9,  // 12: twinledger.v1.ContentRecord.holders:type_name -> twinledger.v1.ContentHolder
@@ -3583,67 +3904,71 @@ var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	6,  // 16: twinledger.v1.Twin.series:type_name -> twinledger.v1.Series
 	7,  // 17: twinledger.v1.Twin.commands:type_name -> twinledger.v1.Command
 	8,  // 18: twinledger.v1.Twin.contents:type_name -> twinledger.v1.ContentRecord
-	45, // 19: twinledger.v1.TwinUpdate.operation:type_name -> twinledger.v1.Operation
-	3,  // 20: twinledger.v1.TwinUpdate.origin:type_name -> twinledger.v1.Origin
-	10, // 21: twinledger.v1.GetTwinResponse.twin:type_name -> twinledger.v1.Twin
-	12, // 22: twinledger.v1.GetTwinsRequest.requests:type_name -> twinledger.v1.GetTwinRequest
-	13, // 23: twinledger.v1.GetTwinsResponse.responses:type_name -> twinledger.v1.GetTwinResponse
-	10, // 24: twinledger.v1.ListTwinsResponse.twins:type_name -> twinledger.v1.Twin
-	18, // 25: twinledger.v1.ListTwinsResponse.sign_offs:type_name -> twinledger.v1.TwinSignOffs
-	46, // 26: twinledger.v1.TwinSignOffs.sign_offs:type_name -> twinledger.v1.SignOff
-	11, // 27: twinledger.v1.GetHistoryResponse.updates:type_name -> twinledger.v1.TwinUpdate
-	44, // 28: twinledger.v1.Totals.min:type_name -> twinledger.v1.Value
-	44, // 29: twinledger.v1.Totals.max:type_name -> twinledger.v1.Value
-	22, // 30: twinledger.v1.GetTotalsResponse.totals:type_name -> twinledger.v1.Totals
-	0,  // 31: twinledger.v1.TraceRequest.direction:type_name -> twinledger.v1.Direction
-	25, // 32: twinledger.v1.TraceResponse.twins:type_name -> twinledger.v1.TracedTwin
-	26, // 33: twinledger.v1.TraceResponse.relationships:type_name -> twinledger.v1.TracedRelationship
-	2,  // 34: twinledger.v1.WatchRequest.after:type_name -> twinledger.v1.Cursor
-	11, // 35: twinledger.v1.WatchResponse.updates:type_name -> twinledger.v1.TwinUpdate
-	2,  // 36: twinledger.v1.WatchResponse.cursor:type_name -> twinledger.v1.Cursor
-	47, // 37: twinledger.v1.GetAccessResponse.rules:type_name -> twinledger.v1.AccessRule
-	46, // 38: twinledger.v1.GetAccessResponse.sign_offs:type_name -> twinledger.v1.SignOff
-	32, // 39: twinledger.v1.GetAccessResponse.fleet_rules:type_name -> twinledger.v1.FleetRule
-	47, // 40: twinledger.v1.FleetRule.rule:type_name -> twinledger.v1.AccessRule
-	32, // 41: twinledger.v1.GetFleetRulesResponse.rules:type_name -> twinledger.v1.FleetRule
-	48, // 42: twinledger.v1.AccessDecision.permission:type_name -> twinledger.v1.Permission
-	1,  // 43: twinledger.v1.AccessDecision.ground:type_name -> twinledger.v1.Ground
-	47, // 44: twinledger.v1.AccessDecision.rule:type_name -> twinledger.v1.AccessRule
-	46, // 45: twinledger.v1.AccessDecision.sign_offs:type_name -> twinledger.v1.SignOff
-	36, // 46: twinledger.v1.ExplainAccessResponse.decisions:type_name -> twinledger.v1.AccessDecision
-	38, // 47: twinledger.v1.GetTwinRulesRequest.moves:type_name -> twinledger.v1.TwinMove
-	40, // 48: twinledger.v1.TwinRule.progress:type_name -> twinledger.v1.FanOutProgress
-	41, // 49: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
-	41, // 50: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
-	12, // 51: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
-	12, // 52: twinledger.v1.TwinService.GetTwinStream:input_type -> twinledger.v1.GetTwinRequest
-	14, // 53: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
-	16, // 54: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
-	19, // 55: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
-	21, // 56: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
-	24, // 57: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
-	28, // 58: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
-	30, // 59: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
-	35, // 60: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
-	33, // 61: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
-	39, // 62: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
-	13, // 63: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
-	13, // 64: twinledger.v1.TwinService.GetTwinStream:output_type -> twinledger.v1.GetTwinResponse
-	15, // 65: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
-	17, // 66: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
-	20, // 67: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
-	23, // 68: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
-	27, // 69: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
-	29, // 70: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
-	31, // 71: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
-	37, // 72: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
-	34, // 73: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
-	42, // 74: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
-	63, // [63:75] is the sub-list for method output_type
-	51, // [51:63] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	11, // 19: twinledger.v1.Twin.private_series:type_name -> twinledger.v1.PrivateSeriesRecord
+	44, // 20: twinledger.v1.PrivateSeriesRecord.bindings:type_name -> twinledger.v1.PrivateSeriesRecord.Binding
+	3,  // 21: twinledger.v1.PrivateSeriesRecord.origin:type_name -> twinledger.v1.Origin
+	48, // 22: twinledger.v1.TwinUpdate.operation:type_name -> twinledger.v1.Operation
+	3,  // 23: twinledger.v1.TwinUpdate.origin:type_name -> twinledger.v1.Origin
+	10, // 24: twinledger.v1.GetTwinResponse.twin:type_name -> twinledger.v1.Twin
+	13, // 25: twinledger.v1.GetTwinsRequest.requests:type_name -> twinledger.v1.GetTwinRequest
+	14, // 26: twinledger.v1.GetTwinsResponse.responses:type_name -> twinledger.v1.GetTwinResponse
+	10, // 27: twinledger.v1.ListTwinsResponse.twins:type_name -> twinledger.v1.Twin
+	19, // 28: twinledger.v1.ListTwinsResponse.sign_offs:type_name -> twinledger.v1.TwinSignOffs
+	49, // 29: twinledger.v1.TwinSignOffs.sign_offs:type_name -> twinledger.v1.SignOff
+	12, // 30: twinledger.v1.GetHistoryResponse.updates:type_name -> twinledger.v1.TwinUpdate
+	47, // 31: twinledger.v1.Totals.min:type_name -> twinledger.v1.Value
+	47, // 32: twinledger.v1.Totals.max:type_name -> twinledger.v1.Value
+	23, // 33: twinledger.v1.GetTotalsResponse.totals:type_name -> twinledger.v1.Totals
+	0,  // 34: twinledger.v1.TraceRequest.direction:type_name -> twinledger.v1.Direction
+	26, // 35: twinledger.v1.TraceResponse.twins:type_name -> twinledger.v1.TracedTwin
+	27, // 36: twinledger.v1.TraceResponse.relationships:type_name -> twinledger.v1.TracedRelationship
+	2,  // 37: twinledger.v1.WatchRequest.after:type_name -> twinledger.v1.Cursor
+	12, // 38: twinledger.v1.WatchResponse.updates:type_name -> twinledger.v1.TwinUpdate
+	2,  // 39: twinledger.v1.WatchResponse.cursor:type_name -> twinledger.v1.Cursor
+	50, // 40: twinledger.v1.GetAccessResponse.rules:type_name -> twinledger.v1.AccessRule
+	49, // 41: twinledger.v1.GetAccessResponse.sign_offs:type_name -> twinledger.v1.SignOff
+	33, // 42: twinledger.v1.GetAccessResponse.fleet_rules:type_name -> twinledger.v1.FleetRule
+	50, // 43: twinledger.v1.FleetRule.rule:type_name -> twinledger.v1.AccessRule
+	33, // 44: twinledger.v1.GetFleetRulesResponse.rules:type_name -> twinledger.v1.FleetRule
+	51, // 45: twinledger.v1.AccessDecision.permission:type_name -> twinledger.v1.Permission
+	1,  // 46: twinledger.v1.AccessDecision.ground:type_name -> twinledger.v1.Ground
+	50, // 47: twinledger.v1.AccessDecision.rule:type_name -> twinledger.v1.AccessRule
+	49, // 48: twinledger.v1.AccessDecision.sign_offs:type_name -> twinledger.v1.SignOff
+	37, // 49: twinledger.v1.ExplainAccessResponse.decisions:type_name -> twinledger.v1.AccessDecision
+	39, // 50: twinledger.v1.GetTwinRulesRequest.moves:type_name -> twinledger.v1.TwinMove
+	41, // 51: twinledger.v1.TwinRule.progress:type_name -> twinledger.v1.FanOutProgress
+	42, // 52: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
+	42, // 53: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
+	45, // 54: twinledger.v1.PrivateSeriesRecord.Binding.removed:type_name -> twinledger.v1.PrivateSeriesRecord.Removal
+	13, // 55: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
+	13, // 56: twinledger.v1.TwinService.GetTwinStream:input_type -> twinledger.v1.GetTwinRequest
+	15, // 57: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
+	17, // 58: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
+	20, // 59: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
+	22, // 60: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
+	25, // 61: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
+	29, // 62: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
+	31, // 63: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
+	36, // 64: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
+	34, // 65: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
+	40, // 66: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
+	14, // 67: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
+	14, // 68: twinledger.v1.TwinService.GetTwinStream:output_type -> twinledger.v1.GetTwinResponse
+	16, // 69: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
+	18, // 70: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
+	21, // 71: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
+	24, // 72: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
+	28, // 73: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
+	30, // 74: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
+	32, // 75: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
+	38, // 76: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
+	35, // 77: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
+	43, // 78: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
+	67, // [67:79] is the sub-list for method output_type
+	55, // [55:67] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_twin_service_proto_init() }
@@ -3655,14 +3980,14 @@ func file_twinledger_v1_twin_service_proto_init() {
 	file_twinledger_v1_operation_proto_init()
 	file_twinledger_v1_value_proto_init()
 	file_twinledger_v1_twin_service_proto_msgTypes[1].OneofWrappers = []any{}
-	file_twinledger_v1_twin_service_proto_msgTypes[10].OneofWrappers = []any{}
+	file_twinledger_v1_twin_service_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_twin_service_proto_rawDesc), len(file_twinledger_v1_twin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   41,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,10 +9,9 @@ from twinledger.inputs.times import iso_time
 from twinledger.inputs.zones import local_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.cases.assembling import assemble
+from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.readable import readable_keys
 from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest
-from twinledger.mirror.past import jobs
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import split_names
 from twinledger.portal.explorer import elements, verifying, viewer_zone, vocabulary
@@ -41,11 +40,11 @@ def _offered(view: View, twin_id: str) -> dict[str, str]:
 
 async def _open(visit: Visit, twin_id: str) -> None:
     async def submit(fields: forms.Fields) -> None:
-        work = partial(assemble, request=_request(twin_id, fields, has_values=bool(offered)))
+        request = _request(twin_id, fields, has_values=bool(offered))
         with waiting:
             watcher = verifying.show_progress("the evidence", lambda: window.is_open)
         try:
-            case = await jobs.run(visit.mirror, visit.identity, work, watcher)
+            case = await make_case(visit.mirror, visit.identity, request, watcher)
         finally:
             waiting.clear()
         if window.is_open:

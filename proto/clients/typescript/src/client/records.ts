@@ -103,7 +103,10 @@ export interface Twin {
   readonly desired: Record<string, Value>;
   readonly properties: readonly Property[];
   readonly relationships: readonly Relationship[];
+  /** Its public series. */
   readonly series: readonly Series[];
+  /** The names of its private series. Their samples are read and written through REST. */
+  readonly privateSeries: readonly string[];
   /** Its newest requests, open or not, ordered by number. */
   readonly commands: readonly Command[];
   /** The paths of its private properties, erased or not, and files, which this client does not read. */
@@ -167,6 +170,7 @@ type Part =
   | Omit<verified.PropertyLeaf, "key" | "fields">
   | Omit<verified.RelationshipLeaf, "key" | "fields">
   | Omit<verified.SeriesLeaf, "key" | "fields">
+  | Pick<verified.PrivateSeriesLeaf, "kind" | "name">
   | Omit<verified.CommandLeaf, "key" | "fields">
   | (Pick<verified.ContentLeaf, "kind" | "path" | "readers"> & {
       holders: readonly { member: string }[];
@@ -259,6 +263,7 @@ export function twinOf(
     const wasHeld = reader !== owner && holders.some(({ member }) => member === reader);
     return wasHeld || !isPublic(path, properties);
   });
+  const privateSeries = ofKind("private series").map(({ name }) => pathName(name));
   return {
     id,
     name: twinName(id),
@@ -276,7 +281,10 @@ export function twinOf(
       properties: fromCanonical(each.properties) as Record<string, Value>,
       origin: originOf(each.origin),
     })),
-    series: ofKind("series").map(seriesOf),
+    series: ofKind("series")
+      .map(seriesOf)
+      .filter(({ name }) => !privateSeries.includes(name)),
+    privateSeries,
     commands: ofKind("command")
       .map((each) => commandOf(id, each))
       .sort((a, b) => a.number - b.number),
@@ -327,6 +335,7 @@ export function twinOfMessage(twin: wire.Twin, height: bigint, reader: string): 
     ...twin.commands.map(
       (it): Part => ({ ...valued(it), kind: "command", result: fromWire(it.result) }),
     ),
+    ...twin.privateSeries.map(({ name }): Part => ({ name, kind: "private series" })),
     ...twin.contents.map((it): Part => ({ ...it, kind: "content" })),
     ...twin.relationships.map((it): Part => {
       const properties = it.properties ? fromWire(it.properties) : new Map();

@@ -129,6 +129,13 @@ export type Code =
   | "PROPERTY_IS_PRIVATE"
   | "PROPERTY_IS_PUBLIC"
   | "TOO_MUCH_CONTENT"
+  | "SERIES_IS_PRIVATE"
+  | "SERIES_NOT_BOUND"
+  | "SERIES_ERASED"
+  | "COLLECTION_CHANGED"
+  | "BAD_SEGMENT"
+  | "BAD_SEAL"
+  | "RULE_READS_SERIES"
   | "CONTENT_MISMATCH"
   | "CONTENT_UNAVAILABLE"
   | "CONTENT_LOST"
@@ -504,12 +511,19 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   CONTENT_ERASED: {"sentence": "The private value or file has been erased", "nextStep": "It cannot be brought back; the twin's history says who erased it and when. Set or attach a new one if it is needed."},
   CONTENT_REPEATED: {"sentence": "This version of the private value or file is in the ledger already", "nextStep": "To store the same bytes as a new version, set or attach them again."},
   NOT_A_READER: {"sentence": "This identity is not among the readers of the private value or file", "nextStep": "Ask its owner to share it with you. A new reader gets the newest version and later ones."},
-  READERS_DIFFER: {"sentence": "You did not name the present readers of the private value or file", "nextStep": "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`."},
+  READERS_DIFFER: {"sentence": "You did not name the present readers of the private value, file or series", "nextStep": "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`."},
   BAD_READERS: {"sentence": "The readers are not allowed", "nextStep": "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property."},
   READER_LEFT: {"sentence": "The reader's member is not in the consortium any more", "nextStep": "Leave that reader out. It gets nothing new, and nobody can make it delete what it has."},
   PROPERTY_IS_PRIVATE: {"sentence": "The property is private, and cannot be changed in public", "nextStep": "Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values."},
   PROPERTY_IS_PUBLIC: {"sentence": "The property is public, and cannot be private as well", "nextStep": "Use another name, or delete the public property first. Its old values stay in the history for every member."},
   TOO_MUCH_CONTENT: {"sentence": "The twin has too many private values and files", "nextStep": "Use a name again, or use another twin. Erased ones count too."},
+  SERIES_IS_PRIVATE: {"sentence": "The series is private", "nextStep": "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0."},
+  SERIES_NOT_BOUND: {"sentence": "The series has no readers for that time", "nextStep": "Check its name. If the twin was sold or the series erased, its owner names readers again."},
+  SERIES_ERASED: {"sentence": "That period of the private series was erased or has expired", "nextStep": "It cannot be brought back, and takes no late samples. The twin's history says who erased it and when."},
+  COLLECTION_CHANGED: {"sentence": "The readers, rights or model of a private series changed while it was written", "nextStep": "Nothing was recorded. Send the samples again."},
+  BAD_SEGMENT: {"sentence": "The segment of private samples is not allowed", "nextStep": "Its samples count in no figure. Ask its author to mend the program that wrote it, and to send them again."},
+  BAD_SEAL: {"sentence": "The seal does not fit the day's segments and seals", "nextStep": "Another seal may have come first. A mirror reads the day again by itself."},
+  RULE_READS_SERIES: {"sentence": "A rule would not see the samples of a private series", "nextStep": "Nothing was sent. No rule can reject private samples or act on them. If that is what you want, add --ignore-rules, or the option ignore_rules in a program."},
   CONTENT_MISMATCH: {"sentence": "The bytes are not those that the ledger vouches for", "nextStep": "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed."},
   CONTENT_UNAVAILABLE: {"sentence": "No holder can deliver the private value or file now", "nextStep": "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", "waitingHelps": true},
   CONTENT_LOST: {"sentence": "No member of the consortium has the private value or file any more", "nextStep": "Ask whoever kept a copy to set or attach it again."},

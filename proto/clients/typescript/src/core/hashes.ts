@@ -6,6 +6,7 @@ import { concat, utf8 } from "./bytes.js";
 /** The purposes for which bytes are hashed or signed: docs/formats, "Domains". */
 export type Domain =
   | "approval"
+  | "collection"
   | "consortium"
   | "content"
   | "content-header"
@@ -18,6 +19,7 @@ export type Domain =
   | "recovery"
   | "sample"
   | "transaction"
+  | `segment-${"chain" | "details" | "leaf"}`
   | `sign-${"endorsement" | "group" | "join" | "key" | "recovery" | "statement" | "transaction"}`
   | `state-${"leaf" | "node" | "path" | "value"}`
   | `twin-${"path" | "salt" | "value"}`;

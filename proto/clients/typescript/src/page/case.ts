@@ -7,7 +7,7 @@ import { describeEntry } from "../wording/entries.js";
 import { unitText } from "../wording/models.js";
 import { grouping, partPhrase, propertyPhrase, value } from "../wording/phrases.js";
 import { companiesOf, type Entry, type OverTime, type Series } from "./report.js";
-import { datesOf, ofPeriods, ofPoints, RARE } from "./series.js";
+import { datesOf, ofPeriods, ofPoints, ofPrivate, RARE } from "./series.js";
 
 export function ofCase(claim: checked.CheckedCase): OverTime {
   const samples = grouping(
@@ -28,7 +28,11 @@ export function ofCase(claim: checked.CheckedCase): OverTime {
   ];
   return {
     timeline: entriesOf(claim),
-    series: [...seriesOf((id) => id === claim.id), ...seriesOf((id) => id !== claim.id)],
+    series: [
+      ...claim.privateSeries.flatMap(ofPrivate),
+      ...seriesOf((id) => id === claim.id),
+      ...seriesOf((id) => id !== claim.id),
+    ],
     omissions: [],
   };
 }

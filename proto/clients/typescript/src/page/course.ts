@@ -5,7 +5,7 @@ import { partPhrase, plural } from "../wording/phrases.js";
 import { ofCase } from "./case.js";
 import { ofHistory } from "./history.js";
 import { byDate, type Entry, type OverTime } from "./report.js";
-import { ofPeriods } from "./series.js";
+import { ofPeriods, ofPrivate } from "./series.js";
 
 /** Of each kind, so that a flood of one cannot displace the others. */
 const ENTRIES_MAX = 300;
@@ -27,7 +27,7 @@ export function courseOf(claim: CheckedClaim): OverTime {
   if (claim.kind === "case") return bounded(ofCase(claim));
   if (claim.kind === "history") return bounded(ofHistory(claim));
   if (claim.kind === "state" && claim.totals) return bounded(ofTotals(claim.totals));
-  return { timeline: [], series: [], omissions: [] };
+  return { timeline: [], series: claim.kind === "series" ? ofPrivate(claim) : [], omissions: [] };
 }
 
 function ofTotals(totals: ProvenTotals): OverTime {

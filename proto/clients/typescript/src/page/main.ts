@@ -105,10 +105,12 @@ function display(verdict: Verdict, request: Request): void {
   const content = draw(verdict);
   enter(verdict.kind);
   result.append(...content);
-  heading.textContent = TITLES[verdict.kind];
   const report = verdict.kind === "proven" ? verdict : undefined;
+  const isInPart = report?.isComplete === false;
+  heading.textContent = isInPart ? "PROVEN IN PART" : TITLES[verdict.kind];
+  heading.classList.toggle("in-part", isInPart);
   const subject = shortened(report?.subject ?? "", FILE_NAME_MAX);
-  document.title = [TITLES[verdict.kind], subject, TITLE].filter(Boolean).join(" - ");
+  document.title = [heading.textContent, subject, TITLE].filter(Boolean).join(" - ");
   // The style sheet prints it on each sheet. A legible text in JSON is a CSS string too.
   document.documentElement.style.setProperty("--title", JSON.stringify(document.title));
   signedBy.textContent = report?.signedBy ?? "";

@@ -2,8 +2,9 @@
 
 import type { CanonicalValue } from "../core/canonical.js";
 import type { Totals } from "../verify/result.js";
+import { type CheckedSeries, shownTotals } from "../verify/series/result.js";
 import { grouped } from "../wording/formats.js";
-import { plural } from "../wording/phrases.js";
+import { partPhrase, plural } from "../wording/phrases.js";
 import type { Mark, Series } from "./report.js";
 
 /** A series with no more samples, such as a log of incidents, is listed instead of drawn. */
@@ -72,6 +73,14 @@ export function ofPeriods(title: string, periods: readonly Totals[]): Series[] {
     "Each bar spans the lowest to the highest reading of a period, and its dot is their mean." +
     " The readings' authors state the dates.";
   return marks.length > 0 ? [{ title, caption, marks }] : [];
+}
+
+/** Returns the series of private samples, or of their hours if not all that count are listed. */
+export function ofPrivate(claim: CheckedSeries): Series[] {
+  const { twinId, series, samples, periods } = shownTotals(claim);
+  const title = partPhrase(twinId, series) + (claim.complete ? "" : ", WITH GAPS");
+  if (claim.detail !== "samples" || claim.publicCount) return ofPeriods(title, periods);
+  return ofPoints(title, samples, "Each dot is one reading, at the date that its author states.");
 }
 
 /** Returns the caption for a property's values, each of which has a stated date or not. */

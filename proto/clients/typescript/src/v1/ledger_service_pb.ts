@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/ledger_service.proto.
  */
 export const file_twinledger_v1_ledger_service: GenFile = /*@__PURE__*/
-  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCIWChRHZXRSZWFkSGVpZ2h0UmVxdWVzdCInChVHZXRSZWFkSGVpZ2h0UmVzcG9uc2USDgoGaGVpZ2h0GAEgASgEIgsKCUhlYWRDbGFpbSJOCglUd2luQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBARIQCghyZWFkYWJsZRgDIAEoCEIJCgdfaGVpZ2h0Ik0KDVByb3BlcnR5Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRILCgNrZXkYAiABKAkSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCI+CgtBYnNlbnRDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiPwoMSGlzdG9yeUNsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCJaCgxTaWxlbmNlQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgtmcm9tX2hlaWdodBgCIAEoBBIWCgl0b19oZWlnaHQYAyABKARIAIgBAUIMCgpfdG9faGVpZ2h0IioKEFRyYW5zYWN0aW9uQ2xhaW0SFgoOdHJhbnNhY3Rpb25faWQYASABKAwiHAoKQmxvY2tDbGFpbRIOCgZoZWlnaHQYASABKAQiOgoKU3RhdGVDbGFpbRIMCgRrZXlzGAEgAygMEhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiVAoKUGFydHNDbGFpbRImCgV0d2lucxgBIAMoCzIXLnR3aW5sZWRnZXIudjEuVHdpblBhcnQSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCIpCghUd2luUGFydBIPCgd0d2luX2lkGAEgASgJEgwKBGtleXMYAiADKAkiSQoMVXBkYXRlc0NsYWltEg8KB3R3aW5faWQYASABKAkSFQoNYWZ0ZXJfdmVyc2lvbhgCIAEoBBIRCglwYWdlX3NpemUYAyABKA0iOQoWQmxvY2tUcmFuc2FjdGlvbnNDbGFpbRIOCgZoZWlnaHQYASABKAQSDwoHaW5kZXhlcxgCIAMoDSK+BQoMUHJvdmVSZXF1ZXN0EigKBGhlYWQYASABKAsyGC50d2lubGVkZ2VyLnYxLkhlYWRDbGFpbUgAEigKBHR3aW4YAiABKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbUgAEjAKCHByb3BlcnR5GAMgASgLMhwudHdpbmxlZGdlci52MS5Qcm9wZXJ0eUNsYWltSAASLAoGYWJzZW50GAQgASgLMhoudHdpbmxlZGdlci52MS5BYnNlbnRDbGFpbUgAEi4KB2hpc3RvcnkYBSABKAsyGy50d2lubGVkZ2VyLnYxLkhpc3RvcnlDbGFpbUgAEi4KB3NpbGVuY2UYBiABKAsyGy50d2lubGVkZ2VyLnYxLlNpbGVuY2VDbGFpbUgAEjYKC3RyYW5zYWN0aW9uGAcgASgLMh8udHdpbmxlZGdlci52MS5UcmFuc2FjdGlvbkNsYWltSAASKgoFYmxvY2sYCSABKAsyGS50d2lubGVkZ2VyLnYxLkJsb2NrQ2xhaW1IABIqCgVzdGF0ZRgKIAEoCzIZLnR3aW5sZWRnZXIudjEuU3RhdGVDbGFpbUgAEioKBXBhcnRzGAsgASgLMhkudHdpbmxlZGdlci52MS5QYXJ0c0NsYWltSAASLgoHdXBkYXRlcxgMIAEoCzIbLnR3aW5sZWRnZXIudjEuVXBkYXRlc0NsYWltSAASQwoSYmxvY2tfdHJhbnNhY3Rpb25zGA0gASgLMiUudHdpbmxlZGdlci52MS5CbG9ja1RyYW5zYWN0aW9uc0NsYWltSAASFAoMdHJ1c3RlZF9zaXplGAggASgEEhIKCnVuZGVyX3NpemUYDiABKAQSEgoKbWluX2hlaWdodBgPIAEoBBIPCgdzZXR0bGVkGBAgASgIEhEKCXdpdGhfaGVhZBgRIAEoCEIHCgVjbGFpbSJKCg1Qcm92ZVJlc3BvbnNlEg4KBmJ1bmRsZRgBIAEoDBINCgVjbGFpbRgCIAEoDBIaChJ1bmNlcnRpZmllZF9oZWlnaHQYAyABKAQiUAoRUHJvdmVUd2luc1JlcXVlc3QSJwoFdHdpbnMYASADKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbRISCgp1bmRlcl9zaXplGAIgASgEIiQKElByb3ZlVHdpbnNSZXNwb25zZRIOCgZjbGFpbXMYASADKAwqZgoHV2FpdEZvchIYChRXQUlUX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVdBSVRfRk9SX05PTkUQARIWChJXQUlUX0ZPUl9DT01NSVRURUQQAhIWChJXQUlUX0ZPUl9DRVJUSUZJRUQQAyqVAQoFU3RhZ2USFQoRU1RBR0VfVU5TUEVDSUZJRUQQABIRCg1TVEFHRV9VTktOT1dOEAESEQoNU1RBR0VfUEVORElORxACEhMKD1NUQUdFX0NPTU1JVFRFRBADEhIKDlNUQUdFX1JFSkVDVEVEEAQSEQoNU1RBR0VfRVhQSVJFRBAFEhMKD1NUQUdFX0NFUlRJRklFRBAGMsEICg1MZWRnZXJTZXJ2aWNlEkUKBlN1Ym1pdBIcLnR3aW5sZWRnZXIudjEuU3VibWl0UmVxdWVzdBodLnR3aW5sZWRnZXIudjEuU3VibWl0UmVzcG9uc2USWwoMU3VibWl0U3RyZWFtEiIudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXNwb25zZSgBMAESSwoIU2ltdWxhdGUSHi50d2lubGVkZ2VyLnYxLlNpbXVsYXRlUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXNwb25zZRJdCg5HZXRUcmFuc2FjdGlvbhIkLnR3aW5sZWRnZXIudjEuR2V0VHJhbnNhY3Rpb25SZXF1ZXN0GiUudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlc3BvbnNlEksKCEdldEJsb2NrEh4udHdpbmxlZGdlci52MS5HZXRCbG9ja1JlcXVlc3QaHy50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVzcG9uc2USWQoMU3RyZWFtQmxvY2tzEiIudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXNwb25zZTABEkgKB0dldEhlYWQSHS50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXF1ZXN0Gh4udHdpbmxlZGdlci52MS5HZXRIZWFkUmVzcG9uc2USVAoLR2V0SGVpZ2h0QXQSIS50d2lubGVkZ2VyLnYxLkdldEhlaWdodEF0UmVxdWVzdBoiLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXNwb25zZRJXCgxMaXN0RXZpZGVuY2USIi50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlcXVlc3QaIy50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlc3BvbnNlEkIKBVByb3ZlEhsudHdpbmxlZGdlci52MS5Qcm92ZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlByb3ZlUmVzcG9uc2USTAoLUHJvdmVTdHJlYW0SGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZSgBMAESUQoKUHJvdmVUd2lucxIgLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1JlcXVlc3QaIS50d2lubGVkZ2VyLnYxLlByb3ZlVHdpbnNSZXNwb25zZRJaCg1HZXRSZWFkSGVpZ2h0EiMudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0UmVhZEhlaWdodFJlc3BvbnNlQkJCEkxlZGdlclNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
+  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCIWChRHZXRSZWFkSGVpZ2h0UmVxdWVzdCInChVHZXRSZWFkSGVpZ2h0UmVzcG9uc2USDgoGaGVpZ2h0GAEgASgEIgsKCUhlYWRDbGFpbSJOCglUd2luQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBARIQCghyZWFkYWJsZRgDIAEoCEIJCgdfaGVpZ2h0Ik0KDVByb3BlcnR5Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRILCgNrZXkYAiABKAkSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCI+CgtBYnNlbnRDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiPwoMSGlzdG9yeUNsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCJaCgxTaWxlbmNlQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgtmcm9tX2hlaWdodBgCIAEoBBIWCgl0b19oZWlnaHQYAyABKARIAIgBAUIMCgpfdG9faGVpZ2h0IioKEFRyYW5zYWN0aW9uQ2xhaW0SFgoOdHJhbnNhY3Rpb25faWQYASABKAwiHAoKQmxvY2tDbGFpbRIOCgZoZWlnaHQYASABKAQiTwoKU3RhdGVDbGFpbRIMCgRrZXlzGAEgAygMEhMKBmhlaWdodBgCIAEoBEgAiAEBEhMKC3B1YmxpY19wYXJ0GAMgASgIQgkKB19oZWlnaHQiVAoKUGFydHNDbGFpbRImCgV0d2lucxgBIAMoCzIXLnR3aW5sZWRnZXIudjEuVHdpblBhcnQSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCIpCghUd2luUGFydBIPCgd0d2luX2lkGAEgASgJEgwKBGtleXMYAiADKAkiSQoMVXBkYXRlc0NsYWltEg8KB3R3aW5faWQYASABKAkSFQoNYWZ0ZXJfdmVyc2lvbhgCIAEoBBIRCglwYWdlX3NpemUYAyABKA0iOQoWQmxvY2tUcmFuc2FjdGlvbnNDbGFpbRIOCgZoZWlnaHQYASABKAQSDwoHaW5kZXhlcxgCIAMoDSKwAQoLU2VyaWVzQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSDwoHZnJvbV91cxgDIAEoAxINCgV0b191cxgEIAEoAxIOCgZkZXRhaWwYBSABKAkSEwoGaGVpZ2h0GAYgASgESACIAQESGAoQd2l0aG91dF9iaW5kaW5ncxgHIAMoDRIWCg53aXRob3V0X3B1YmxpYxgIIAEoCEIJCgdfaGVpZ2h0IjUKClNlcmllc1BhZ2USEgoKZmlyc3RfZmlsZRgBIAEoDRITCgtvbmx5X251bWJlchgCIAEoCCJeCg5GYWxzZVNlYWxDbGFpbRIPCgd0d2luX2lkGAEgASgJEg4KBnNlcmllcxgCIAEoCRILCgNkYXkYAyABKA0SEwoGaGVpZ2h0GAQgASgESACIAQFCCQoHX2hlaWdodCLKBgoMUHJvdmVSZXF1ZXN0EigKBGhlYWQYASABKAsyGC50d2lubGVkZ2VyLnYxLkhlYWRDbGFpbUgAEigKBHR3aW4YAiABKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbUgAEjAKCHByb3BlcnR5GAMgASgLMhwudHdpbmxlZGdlci52MS5Qcm9wZXJ0eUNsYWltSAASLAoGYWJzZW50GAQgASgLMhoudHdpbmxlZGdlci52MS5BYnNlbnRDbGFpbUgAEi4KB2hpc3RvcnkYBSABKAsyGy50d2lubGVkZ2VyLnYxLkhpc3RvcnlDbGFpbUgAEi4KB3NpbGVuY2UYBiABKAsyGy50d2lubGVkZ2VyLnYxLlNpbGVuY2VDbGFpbUgAEjYKC3RyYW5zYWN0aW9uGAcgASgLMh8udHdpbmxlZGdlci52MS5UcmFuc2FjdGlvbkNsYWltSAASKgoFYmxvY2sYCSABKAsyGS50d2lubGVkZ2VyLnYxLkJsb2NrQ2xhaW1IABIqCgVzdGF0ZRgKIAEoCzIZLnR3aW5sZWRnZXIudjEuU3RhdGVDbGFpbUgAEioKBXBhcnRzGAsgASgLMhkudHdpbmxlZGdlci52MS5QYXJ0c0NsYWltSAASLgoHdXBkYXRlcxgMIAEoCzIbLnR3aW5sZWRnZXIudjEuVXBkYXRlc0NsYWltSAASQwoSYmxvY2tfdHJhbnNhY3Rpb25zGA0gASgLMiUudHdpbmxlZGdlci52MS5CbG9ja1RyYW5zYWN0aW9uc0NsYWltSAASLAoGc2VyaWVzGBIgASgLMhoudHdpbmxlZGdlci52MS5TZXJpZXNDbGFpbUgAEjMKCmZhbHNlX3NlYWwYFCABKAsyHS50d2lubGVkZ2VyLnYxLkZhbHNlU2VhbENsYWltSAASFAoMdHJ1c3RlZF9zaXplGAggASgEEhIKCnVuZGVyX3NpemUYDiABKAQSEgoKbWluX2hlaWdodBgPIAEoBBIPCgdzZXR0bGVkGBAgASgIEhEKCXdpdGhfaGVhZBgRIAEoCBInCgRwYWdlGB4gASgLMhkudHdpbmxlZGdlci52MS5TZXJpZXNQYWdlQgcKBWNsYWltIl0KDVByb3ZlUmVzcG9uc2USDgoGYnVuZGxlGAEgASgMEg0KBWNsYWltGAIgASgMEhoKEnVuY2VydGlmaWVkX2hlaWdodBgDIAEoBBIRCgluZXh0X2ZpbGUYBCABKA0iUAoRUHJvdmVUd2luc1JlcXVlc3QSJwoFdHdpbnMYASADKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbRISCgp1bmRlcl9zaXplGAIgASgEIiQKElByb3ZlVHdpbnNSZXNwb25zZRIOCgZjbGFpbXMYASADKAwqZgoHV2FpdEZvchIYChRXQUlUX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVdBSVRfRk9SX05PTkUQARIWChJXQUlUX0ZPUl9DT01NSVRURUQQAhIWChJXQUlUX0ZPUl9DRVJUSUZJRUQQAyqVAQoFU3RhZ2USFQoRU1RBR0VfVU5TUEVDSUZJRUQQABIRCg1TVEFHRV9VTktOT1dOEAESEQoNU1RBR0VfUEVORElORxACEhMKD1NUQUdFX0NPTU1JVFRFRBADEhIKDlNUQUdFX1JFSkVDVEVEEAQSEQoNU1RBR0VfRVhQSVJFRBAFEhMKD1NUQUdFX0NFUlRJRklFRBAGMsEICg1MZWRnZXJTZXJ2aWNlEkUKBlN1Ym1pdBIcLnR3aW5sZWRnZXIudjEuU3VibWl0UmVxdWVzdBodLnR3aW5sZWRnZXIudjEuU3VibWl0UmVzcG9uc2USWwoMU3VibWl0U3RyZWFtEiIudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXNwb25zZSgBMAESSwoIU2ltdWxhdGUSHi50d2lubGVkZ2VyLnYxLlNpbXVsYXRlUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXNwb25zZRJdCg5HZXRUcmFuc2FjdGlvbhIkLnR3aW5sZWRnZXIudjEuR2V0VHJhbnNhY3Rpb25SZXF1ZXN0GiUudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlc3BvbnNlEksKCEdldEJsb2NrEh4udHdpbmxlZGdlci52MS5HZXRCbG9ja1JlcXVlc3QaHy50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVzcG9uc2USWQoMU3RyZWFtQmxvY2tzEiIudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXNwb25zZTABEkgKB0dldEhlYWQSHS50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXF1ZXN0Gh4udHdpbmxlZGdlci52MS5HZXRIZWFkUmVzcG9uc2USVAoLR2V0SGVpZ2h0QXQSIS50d2lubGVkZ2VyLnYxLkdldEhlaWdodEF0UmVxdWVzdBoiLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXNwb25zZRJXCgxMaXN0RXZpZGVuY2USIi50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlcXVlc3QaIy50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlc3BvbnNlEkIKBVByb3ZlEhsudHdpbmxlZGdlci52MS5Qcm92ZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlByb3ZlUmVzcG9uc2USTAoLUHJvdmVTdHJlYW0SGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZSgBMAESUQoKUHJvdmVUd2lucxIgLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1JlcXVlc3QaIS50d2lubGVkZ2VyLnYxLlByb3ZlVHdpbnNSZXNwb25zZRJaCg1HZXRSZWFkSGVpZ2h0EiMudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0UmVhZEhlaWdodFJlc3BvbnNlQkJCEkxlZGdlclNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
 
 /**
  * The status of a transaction.
@@ -921,6 +921,13 @@ export type StateClaim = Message<"twinledger.v1.StateClaim"> & {
    * @generated from field: optional uint64 height = 2;
    */
   height?: bigint | undefined;
+
+  /**
+   * Allows a bundle with the totals of a private series, which count only its public samples.
+   *
+   * @generated from field: bool public_part = 3;
+   */
+  publicPart: boolean;
 };
 
 /**
@@ -1050,6 +1057,147 @@ export const BlockTransactionsClaimSchema: GenMessage<BlockTransactionsClaim> = 
   messageDesc(file_twinledger_v1_ledger_service, 36);
 
 /**
+ * The samples or totals of a private series over whole hours. Ask the node of a reader's member.
+ *
+ * @generated from message twinledger.v1.SeriesClaim
+ */
+export type SeriesClaim = Message<"twinledger.v1.SeriesClaim"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * The series.
+   *
+   * @generated from field: string series = 2;
+   */
+  series: string;
+
+  /**
+   * The beginning of the period, a full hour; microseconds since 1970.
+   *
+   * @generated from field: int64 from_us = 3;
+   */
+  fromUs: bigint;
+
+  /**
+   * Its end, which is excluded.
+   *
+   * @generated from field: int64 to_us = 4;
+   */
+  toUs: bigint;
+
+  /**
+   * "totals", "hours" for the totals of each hour, or "samples".
+   *
+   * @generated from field: string detail = 5;
+   */
+  detail: string;
+
+  /**
+   * The state after this height. Absent: after the newest certified block.
+   *
+   * @generated from field: optional uint64 height = 6;
+   */
+  height?: bigint | undefined;
+
+  /**
+   * The numbers of bindings to leave out, besides those that the caller may not read.
+   *
+   * @generated from field: repeated uint32 without_bindings = 7;
+   */
+  withoutBindings: number[];
+
+  /**
+   * Leave out the totals of samples from before the series was private. That is a gap.
+   *
+   * @generated from field: bool without_public = 8;
+   */
+  withoutPublic: boolean;
+};
+
+/**
+ * Describes the message twinledger.v1.SeriesClaim.
+ * Use `create(SeriesClaimSchema)` to create a new message.
+ */
+export const SeriesClaimSchema: GenMessage<SeriesClaim> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 37);
+
+/**
+ * Asks for as much of a private series' period as a node reads in about a second. The answer is a
+ * claim alone, which may end at an earlier hour than was asked.
+ *
+ * @generated from message twinledger.v1.SeriesPage
+ */
+export type SeriesPage = Message<"twinledger.v1.SeriesPage"> & {
+  /**
+   * The `next_file` of the previous piece. Ask with that piece's height and end.
+   *
+   * @generated from field: uint32 first_file = 1;
+   */
+  firstFile: number;
+
+  /**
+   * Prove only the twin's number, in a claim of kind state. The caller must read a part of the period.
+   *
+   * @generated from field: bool only_number = 2;
+   */
+  onlyNumber: boolean;
+};
+
+/**
+ * Describes the message twinledger.v1.SeriesPage.
+ * Use `create(SeriesPageSchema)` to create a new message.
+ */
+export const SeriesPageSchema: GenMessage<SeriesPage> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 38);
+
+/**
+ * That a seal of a day is false in one private series. Ask the node of a member that disputes it.
+ *
+ * @generated from message twinledger.v1.FalseSealClaim
+ */
+export type FalseSealClaim = Message<"twinledger.v1.FalseSealClaim"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * The series.
+   *
+   * @generated from field: string series = 2;
+   */
+  series: string;
+
+  /**
+   * The day, counted from 1970.
+   *
+   * @generated from field: uint32 day = 3;
+   */
+  day: number;
+
+  /**
+   * The state after this height. Absent: after the newest certified block.
+   *
+   * @generated from field: optional uint64 height = 4;
+   */
+  height?: bigint | undefined;
+};
+
+/**
+ * Describes the message twinledger.v1.FalseSealClaim.
+ * Use `create(FalseSealClaimSchema)` to create a new message.
+ */
+export const FalseSealClaimSchema: GenMessage<FalseSealClaim> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 39);
+
+/**
  * Asks for a proof.
  *
  * @generated from message twinledger.v1.ProveRequest
@@ -1156,6 +1304,22 @@ export type ProveRequest = Message<"twinledger.v1.ProveRequest"> & {
      */
     value: BlockTransactionsClaim;
     case: "blockTransactions";
+  } | {
+    /**
+     * A private series.
+     *
+     * @generated from field: twinledger.v1.SeriesClaim series = 18;
+     */
+    value: SeriesClaim;
+    case: "series";
+  } | {
+    /**
+     * That a seal is false.
+     *
+     * @generated from field: twinledger.v1.FalseSealClaim false_seal = 20;
+     */
+    value: FalseSealClaim;
+    case: "falseSeal";
   } | { case: undefined; value?: undefined };
 
   /**
@@ -1194,6 +1358,13 @@ export type ProveRequest = Message<"twinledger.v1.ProveRequest"> & {
    * @generated from field: bool with_head = 17;
    */
   withHead: boolean;
+
+  /**
+   * With `series`: answer with a page.
+   *
+   * @generated from field: twinledger.v1.SeriesPage page = 30;
+   */
+  page?: SeriesPage | undefined;
 };
 
 /**
@@ -1201,7 +1372,7 @@ export type ProveRequest = Message<"twinledger.v1.ProveRequest"> & {
  * Use `create(ProveRequestSchema)` to create a new message.
  */
 export const ProveRequestSchema: GenMessage<ProveRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 37);
+  messageDesc(file_twinledger_v1_ledger_service, 40);
 
 /**
  * A proof.
@@ -1231,6 +1402,13 @@ export type ProveResponse = Message<"twinledger.v1.ProveResponse"> & {
    * @generated from field: uint64 uncertified_height = 3;
    */
   uncertifiedHeight: bigint;
+
+  /**
+   * If not 0, the claim is a piece of a page: it has not opened its segments from this position on.
+   *
+   * @generated from field: uint32 next_file = 4;
+   */
+  nextFile: number;
 };
 
 /**
@@ -1238,7 +1416,7 @@ export type ProveResponse = Message<"twinledger.v1.ProveResponse"> & {
  * Use `create(ProveResponseSchema)` to create a new message.
  */
 export const ProveResponseSchema: GenMessage<ProveResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 38);
+  messageDesc(file_twinledger_v1_ledger_service, 41);
 
 /**
  * Asks for the claims of several twins.
@@ -1266,7 +1444,7 @@ export type ProveTwinsRequest = Message<"twinledger.v1.ProveTwinsRequest"> & {
  * Use `create(ProveTwinsRequestSchema)` to create a new message.
  */
 export const ProveTwinsRequestSchema: GenMessage<ProveTwinsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 39);
+  messageDesc(file_twinledger_v1_ledger_service, 42);
 
 /**
  * The claims of several twins.
@@ -1287,7 +1465,7 @@ export type ProveTwinsResponse = Message<"twinledger.v1.ProveTwinsResponse"> & {
  * Use `create(ProveTwinsResponseSchema)` to create a new message.
  */
 export const ProveTwinsResponseSchema: GenMessage<ProveTwinsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 40);
+  messageDesc(file_twinledger_v1_ledger_service, 43);
 
 /**
  * How long a submission waits.

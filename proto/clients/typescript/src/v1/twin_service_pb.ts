@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/twin_service.proto.
  */
 export const file_twinledger_v1_twin_service: GenFile = /*@__PURE__*/
-  fileDesc("CiB0d2lubGVkZ2VyL3YxL3R3aW5fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSInCgZDdXJzb3ISDgoGaGVpZ2h0GAEgASgEEg0KBWluZGV4GAIgASgNIp8BCgZPcmlnaW4SFgoOdHJhbnNhY3Rpb25faWQYASABKAwSDwoHYXV0aG9ycxgCIAMoCRIbCg5vYnNlcnZlZF9hdF91cxgDIAEoA0gAiAEBEhUKDWJsb2NrX3RpbWVfdXMYBCABKAMSJQoGY3Vyc29yGAUgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3JCEQoPX29ic2VydmVkX2F0X3VzIo0BCghQcm9wZXJ0eRIMCgRwYXRoGAEgASgJEicKB3NlY3Rpb24YAiABKA4yFi50d2lubGVkZ2VyLnYxLlNlY3Rpb24SIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luIoABCgxSZWxhdGlvbnNoaXASDAoEbmFtZRgBIAEoCRIRCgl0YXJnZXRfaWQYAiABKAkSJQoGb3JpZ2luGAMgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4SKAoKcHJvcGVydGllcxgEIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUimQEKBlNlcmllcxIMCgRuYW1lGAEgASgJEg0KBWNvdW50GAIgASgEEhMKC2VhcmxpZXN0X3VzGAMgASgDEhEKCWxhdGVzdF91cxgEIAEoAxIjCgV2YWx1ZRgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSJQoGb3JpZ2luGAYgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4i7wEKB0NvbW1hbmQSDgoGbnVtYmVyGAEgASgEEgwKBG5hbWUYAiABKAkSIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEg4KBnNlbmRlchgEIAEoCRITCgtkZWFkbGluZV91cxgFIAEoAxIOCgZkZXZpY2UYBiABKAkSEAoIYW5zd2VyZWQYByABKAgSJAoGcmVzdWx0GAggASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRINCgVlcnJvchgJIAEoCRIlCgZvcmlnaW4YCiABKAsyFS50d2lubGVkZ2VyLnYxLk9yaWdpbiL6AQoNQ29udGVudFJlY29yZBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoBBISCgpjb21taXRtZW50GAMgASgMEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEg8KB3JlYWRlcnMYBSADKAkSEAoIcHJvdmlkZXIYBiABKAkSLQoHaG9sZGVycxgHIAMoCzIcLnR3aW5sZWRnZXIudjEuQ29udGVudEhvbGRlchIWCg5lcmFzZWRfdGhyb3VnaBgIIAEoBBImCgdlcmFzdXJlGAkgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iPQoNQ29udGVudEhvbGRlchIOCgZtZW1iZXIYASABKAkSDQoFc2luY2UYAiABKAQSDQoFYXNrZWQYAyABKAQi9gIKBFR3aW4SDwoHdHdpbl9pZBgBIAEoCRINCgVtb2RlbBgCIAEoCRINCgVvd25lchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgEEhQKDGhpc3RvcnlfaGVhZBgFIAEoDBIPCgdyZXRpcmVkGAYgASgIEhQKDHN1Y2Nlc3Nvcl9pZBgHIAEoCRIrCgpwcm9wZXJ0aWVzGAggAygLMhcudHdpbmxlZGdlci52MS5Qcm9wZXJ0eRIyCg1yZWxhdGlvbnNoaXBzGAkgAygLMhsudHdpbmxlZGdlci52MS5SZWxhdGlvbnNoaXASJQoGc2VyaWVzGAogAygLMhUudHdpbmxlZGdlci52MS5TZXJpZXMSKAoIY29tbWFuZHMYCyADKAsyFi50d2lubGVkZ2VyLnYxLkNvbW1hbmQSLgoIY29udGVudHMYDCADKAsyHC50d2lubGVkZ2VyLnYxLkNvbnRlbnRSZWNvcmQSDwoHcGFydGlhbBgUIAEoCCLSAQoKVHdpblVwZGF0ZRIPCgd0d2luX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSKwoJb3BlcmF0aW9uGAMgASgLMhgudHdpbmxlZGdlci52MS5PcGVyYXRpb24SFwoPb3BlcmF0aW9uX2luZGV4GAQgASgNEiUKBm9yaWdpbhgFIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEhEKCWVmZmVjdF9pZBgGIAEoDBIQCghhcHByb3ZhbBgHIAEoBBIQCgh3aXRoaGVsZBgUIAEoCCJVCg5HZXRUd2luUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCJECg9HZXRUd2luUmVzcG9uc2USIQoEdHdpbhgBIAEoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIOCgZoZWlnaHQYAiABKAQiQgoPR2V0VHdpbnNSZXF1ZXN0Ei8KCHJlcXVlc3RzGAEgAygLMh0udHdpbmxlZGdlci52MS5HZXRUd2luUmVxdWVzdCJFChBHZXRUd2luc1Jlc3BvbnNlEjEKCXJlc3BvbnNlcxgBIAMoCzIeLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlc3BvbnNlIqYBChBMaXN0VHdpbnNSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRINCgVvd25lchgCIAEoCRINCgVtb2RlbBgDIAEoCRITCgtvbmx5X2FjdGl2ZRgEIAEoCBIRCglwYWdlX3NpemUYBSABKA0SEAoIYWZ0ZXJfaWQYBiABKAkSGAoQc2lnbl9vZmZfcGFydGllcxgHIAMoCRIQCgh0d2luX2lkcxgIIAMoCSKOAQoRTGlzdFR3aW5zUmVzcG9uc2USIgoFdHdpbnMYASADKAsyEy50d2lubGVkZ2VyLnYxLlR3aW4SFQoNbmV4dF9hZnRlcl9pZBgCIAEoCRIOCgZoZWlnaHQYAyABKAQSLgoJc2lnbl9vZmZzGAQgAygLMhsudHdpbmxlZGdlci52MS5Ud2luU2lnbk9mZnMiOQoMVHdpblNpZ25PZmZzEikKCXNpZ25fb2ZmcxgBIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZiJOChFHZXRIaXN0b3J5UmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhUKDWFmdGVyX3ZlcnNpb24YAiABKAQSEQoJcGFnZV9zaXplGAMgASgNImkKEkdldEhpc3RvcnlSZXNwb25zZRIqCgd1cGRhdGVzGAEgAygLMhkudHdpbmxlZGdlci52MS5Ud2luVXBkYXRlEhcKD2N1cnJlbnRfdmVyc2lvbhgCIAEoBBIOCgZoZWlnaHQYAyABKAQiiAEKEEdldFRvdGFsc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSDwoHZnJvbV91cxgDIAEoAxINCgV0b191cxgEIAEoAxIOCgZob3VybHkYBSABKAgSEgoKbWluX2hlaWdodBgGIAEoBBIPCgdwZXJpb2RzGAcgAygJIoACCgZUb3RhbHMSDwoHZnJvbV91cxgBIAEoAxINCgV0b191cxgCIAEoAxINCgVjb3VudBgDIAEoBBIPCgdudW1iZXJzGAQgASgEEiEKA21pbhgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSIQoDbWF4GAYgASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRILCgNzdW0YByABKAESFQoNZmlyc3RfdmVyc2lvbhgIIAEoBBIUCgxsYXN0X3ZlcnNpb24YCSABKAQSDgoGZGlnZXN0GAogASgMEhMKC2NvcnJlY3Rpb25zGAsgASgEEhEKCXJldmlzaW9ucxgMIAEoBCJKChFHZXRUb3RhbHNSZXNwb25zZRIlCgZ0b3RhbHMYASADKAsyFS50d2lubGVkZ2VyLnYxLlRvdGFscxIOCgZoZWlnaHQYAiABKAQigQEKDFRyYWNlUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEisKCWRpcmVjdGlvbhgCIAEoDjIYLnR3aW5sZWRnZXIudjEuRGlyZWN0aW9uEhEKCW1heF9kZXB0aBgDIAEoDRINCgVuYW1lcxgEIAMoCRIRCgltYXhfdHdpbnMYBSABKA0iTAoKVHJhY2VkVHdpbhIPCgd0d2luX2lkGAEgASgJEg0KBW1vZGVsGAIgASgJEg0KBWRlcHRoGAMgASgNEg8KB3JldGlyZWQYBCABKAgiSAoSVHJhY2VkUmVsYXRpb25zaGlwEhEKCXNvdXJjZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhEKCXRhcmdldF9pZBgDIAEoCSKWAQoNVHJhY2VSZXNwb25zZRIoCgV0d2lucxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHJhY2VkVHdpbhI4Cg1yZWxhdGlvbnNoaXBzGAIgAygLMiEudHdpbmxlZGdlci52MS5UcmFjZWRSZWxhdGlvbnNoaXASEQoJdHJ1bmNhdGVkGAMgASgIEg4KBmhlaWdodBgEIAEoBCJWCgxXYXRjaFJlcXVlc3QSEAoIdHdpbl9pZHMYASADKAkSDgoGcHJlZml4GAIgASgJEiQKBWFmdGVyGAMgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3IiYgoNV2F0Y2hSZXNwb25zZRIqCgd1cGRhdGVzGAEgAygLMhkudHdpbmxlZGdlci52MS5Ud2luVXBkYXRlEiUKBmN1cnNvchgCIAEoCzIVLnR3aW5sZWRnZXIudjEuQ3Vyc29yIiMKEEdldEFjY2Vzc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCSLHAQoRR2V0QWNjZXNzUmVzcG9uc2USDQoFb3duZXIYASABKAkSKAoFcnVsZXMYAiADKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUSKQoJc2lnbl9vZmZzGAMgAygLMhYudHdpbmxlZGdlci52MS5TaWduT2ZmEg8KB3BhcnRpYWwYBCABKAgSDgoGaGVpZ2h0GAUgASgEEi0KC2ZsZWV0X3J1bGVzGAYgAygLMhgudHdpbmxlZGdlci52MS5GbGVldFJ1bGUiQwoJRmxlZXRSdWxlEg0KBW1vZGVsGAEgASgJEicKBHJ1bGUYAiABKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUiJgoUR2V0RmxlZXRSdWxlc1JlcXVlc3QSDgoGbWVtYmVyGAEgASgJIlAKFUdldEZsZWV0UnVsZXNSZXNwb25zZRInCgVydWxlcxgBIAMoCzIYLnR3aW5sZWRnZXIudjEuRmxlZXRSdWxlEg4KBmhlaWdodBgCIAEoBCJHChRFeHBsYWluQWNjZXNzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhAKCGlkZW50aXR5GAIgASgJEgwKBHBhdGgYAyABKAki4AEKDkFjY2Vzc0RlY2lzaW9uEi0KCnBlcm1pc3Npb24YASABKA4yGS50d2lubGVkZ2VyLnYxLlBlcm1pc3Npb24SDwoHYWxsb3dlZBgCIAEoCBIlCgZncm91bmQYAyABKA4yFS50d2lubGVkZ2VyLnYxLkdyb3VuZBInCgRydWxlGAQgASgLMhkudHdpbmxlZGdlci52MS5BY2Nlc3NSdWxlEikKCXNpZ25fb2ZmcxgFIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZhITCgtmbGVldF9tb2RlbBgGIAEoCSJZChVFeHBsYWluQWNjZXNzUmVzcG9uc2USMAoJZGVjaXNpb25zGAEgAygLMh0udHdpbmxlZGdlci52MS5BY2Nlc3NEZWNpc2lvbhIOCgZoZWlnaHQYAiABKAQiKAoIVHdpbk1vdmUSDQoFb3duZXIYASABKAkSDQoFbW9kZWwYAiABKAkidQoTR2V0VHdpblJ1bGVzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSJgoFbW92ZXMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5Nb3ZlEhEKCWFzX3dyaXRlchgEIAEoCCJPCg5GYW5PdXRQcm9ncmVzcxIMCgRkb25lGAEgASgEEg4KBmZhaWxlZBgCIAEoBBINCgV0b3RhbBgDIAEoBBIQCghmaW5pc2hlZBgEIAEoCCJuCghUd2luUnVsZRIPCgd2ZXJzaW9uGAEgASgJEg4KBnJlY29yZBgCIAEoDBIQCghmb2xsb3dlZBgDIAEoCBIvCghwcm9ncmVzcxgEIAEoCzIdLnR3aW5sZWRnZXIudjEuRmFuT3V0UHJvZ3Jlc3MimQEKFEdldFR3aW5SdWxlc1Jlc3BvbnNlEiYKBXJ1bGVzGAEgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUnVsZRIOCgZoZWlnaHQYAiABKAQSLwoOaGlkZGVuX3JlYWRlcnMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5SdWxlEhgKEGhhc19tb3JlX3JlYWRlcnMYBCABKAgqWAoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhgKFERJUkVDVElPTl9ET1dOU1RSRUFNEAESFgoSRElSRUNUSU9OX1VQU1RSRUFNEAIqhgEKBkdyb3VuZBIWChJHUk9VTkRfVU5TUEVDSUZJRUQQABIWChJHUk9VTkRfT1dORVJfQURNSU4QARIUChBHUk9VTkRfUkVBRFNfQUxMEAISDwoLR1JPVU5EX1JVTEUQAxISCg5HUk9VTkRfREVGQVVMVBAEEhEKDUdST1VORF9DTE9TRUQQBTLWBwoLVHdpblNlcnZpY2USSAoHR2V0VHdpbhIdLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldFR3aW5SZXNwb25zZRJSCg1HZXRUd2luU3RyZWFtEh0udHdpbmxlZGdlci52MS5HZXRUd2luUmVxdWVzdBoeLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlc3BvbnNlKAEwARJLCghHZXRUd2lucxIeLnR3aW5sZWRnZXIudjEuR2V0VHdpbnNSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5HZXRUd2luc1Jlc3BvbnNlEk4KCUxpc3RUd2lucxIfLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVzcG9uc2USUQoKR2V0SGlzdG9yeRIgLnR3aW5sZWRnZXIudjEuR2V0SGlzdG9yeVJlcXVlc3QaIS50d2lubGVkZ2VyLnYxLkdldEhpc3RvcnlSZXNwb25zZRJOCglHZXRUb3RhbHMSHy50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1Jlc3BvbnNlEkIKBVRyYWNlEhsudHdpbmxlZGdlci52MS5UcmFjZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlRyYWNlUmVzcG9uc2USRAoFV2F0Y2gSGy50d2lubGVkZ2VyLnYxLldhdGNoUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuV2F0Y2hSZXNwb25zZTABEk4KCUdldEFjY2VzcxIfLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVzcG9uc2USWgoNRXhwbGFpbkFjY2VzcxIjLnR3aW5sZWRnZXIudjEuRXhwbGFpbkFjY2Vzc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZRJaCg1HZXRGbGVldFJ1bGVzEiMudHdpbmxlZGdlci52MS5HZXRGbGVldFJ1bGVzUmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0RmxlZXRSdWxlc1Jlc3BvbnNlElcKDEdldFR3aW5SdWxlcxIiLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVzcG9uc2VCQEIQVHdpblNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_access, file_twinledger_v1_operation, file_twinledger_v1_value]);
+  fileDesc("CiB0d2lubGVkZ2VyL3YxL3R3aW5fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSInCgZDdXJzb3ISDgoGaGVpZ2h0GAEgASgEEg0KBWluZGV4GAIgASgNIp8BCgZPcmlnaW4SFgoOdHJhbnNhY3Rpb25faWQYASABKAwSDwoHYXV0aG9ycxgCIAMoCRIbCg5vYnNlcnZlZF9hdF91cxgDIAEoA0gAiAEBEhUKDWJsb2NrX3RpbWVfdXMYBCABKAMSJQoGY3Vyc29yGAUgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3JCEQoPX29ic2VydmVkX2F0X3VzIo0BCghQcm9wZXJ0eRIMCgRwYXRoGAEgASgJEicKB3NlY3Rpb24YAiABKA4yFi50d2lubGVkZ2VyLnYxLlNlY3Rpb24SIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luIoABCgxSZWxhdGlvbnNoaXASDAoEbmFtZRgBIAEoCRIRCgl0YXJnZXRfaWQYAiABKAkSJQoGb3JpZ2luGAMgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4SKAoKcHJvcGVydGllcxgEIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUimQEKBlNlcmllcxIMCgRuYW1lGAEgASgJEg0KBWNvdW50GAIgASgEEhMKC2VhcmxpZXN0X3VzGAMgASgDEhEKCWxhdGVzdF91cxgEIAEoAxIjCgV2YWx1ZRgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSJQoGb3JpZ2luGAYgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4i7wEKB0NvbW1hbmQSDgoGbnVtYmVyGAEgASgEEgwKBG5hbWUYAiABKAkSIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEg4KBnNlbmRlchgEIAEoCRITCgtkZWFkbGluZV91cxgFIAEoAxIOCgZkZXZpY2UYBiABKAkSEAoIYW5zd2VyZWQYByABKAgSJAoGcmVzdWx0GAggASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRINCgVlcnJvchgJIAEoCRIlCgZvcmlnaW4YCiABKAsyFS50d2lubGVkZ2VyLnYxLk9yaWdpbiL6AQoNQ29udGVudFJlY29yZBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoBBISCgpjb21taXRtZW50GAMgASgMEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEg8KB3JlYWRlcnMYBSADKAkSEAoIcHJvdmlkZXIYBiABKAkSLQoHaG9sZGVycxgHIAMoCzIcLnR3aW5sZWRnZXIudjEuQ29udGVudEhvbGRlchIWCg5lcmFzZWRfdGhyb3VnaBgIIAEoBBImCgdlcmFzdXJlGAkgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iPQoNQ29udGVudEhvbGRlchIOCgZtZW1iZXIYASABKAkSDQoFc2luY2UYAiABKAQSDQoFYXNrZWQYAyABKAQisgMKBFR3aW4SDwoHdHdpbl9pZBgBIAEoCRINCgVtb2RlbBgCIAEoCRINCgVvd25lchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgEEhQKDGhpc3RvcnlfaGVhZBgFIAEoDBIPCgdyZXRpcmVkGAYgASgIEhQKDHN1Y2Nlc3Nvcl9pZBgHIAEoCRIrCgpwcm9wZXJ0aWVzGAggAygLMhcudHdpbmxlZGdlci52MS5Qcm9wZXJ0eRIyCg1yZWxhdGlvbnNoaXBzGAkgAygLMhsudHdpbmxlZGdlci52MS5SZWxhdGlvbnNoaXASJQoGc2VyaWVzGAogAygLMhUudHdpbmxlZGdlci52MS5TZXJpZXMSKAoIY29tbWFuZHMYCyADKAsyFi50d2lubGVkZ2VyLnYxLkNvbW1hbmQSLgoIY29udGVudHMYDCADKAsyHC50d2lubGVkZ2VyLnYxLkNvbnRlbnRSZWNvcmQSOgoOcHJpdmF0ZV9zZXJpZXMYDSADKAsyIi50d2lubGVkZ2VyLnYxLlByaXZhdGVTZXJpZXNSZWNvcmQSDwoHcGFydGlhbBgUIAEoCCKrAwoTUHJpdmF0ZVNlcmllc1JlY29yZBIMCgRuYW1lGAEgASgJEg4KBm51bWJlchgCIAEoDRI8CghiaW5kaW5ncxgDIAMoCzIqLnR3aW5sZWRnZXIudjEuUHJpdmF0ZVNlcmllc1JlY29yZC5CaW5kaW5nEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luGuUBCgdCaW5kaW5nEg0KBW93bmVyGAEgASgJEg8KB3JlYWRlcnMYAiADKAkSEQoJa2VlcF9kYXlzGAMgASgNEg8KB2Zyb21fdXMYBCABKAMSDQoFdG9fdXMYBSABKAMSDQoFYmVndW4YBiABKAQSDQoFZW5kZWQYByABKAQSDgoGY2xvc2VkGAggASgEEjsKB3JlbW92ZWQYCSADKAsyKi50d2lubGVkZ2VyLnYxLlByaXZhdGVTZXJpZXNSZWNvcmQuUmVtb3ZhbBIOCgZlcmFzZWQYCiABKAQSDAoEc29sZBgLIAEoBBopCgdSZW1vdmFsEg4KBnJlYWRlchgBIAEoCRIOCgZoZWlnaHQYAiABKAQi0gEKClR3aW5VcGRhdGUSDwoHdHdpbl9pZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEisKCW9wZXJhdGlvbhgDIAEoCzIYLnR3aW5sZWRnZXIudjEuT3BlcmF0aW9uEhcKD29wZXJhdGlvbl9pbmRleBgEIAEoDRIlCgZvcmlnaW4YBSABKAsyFS50d2lubGVkZ2VyLnYxLk9yaWdpbhIRCgllZmZlY3RfaWQYBiABKAwSEAoIYXBwcm92YWwYByABKAQSEAoId2l0aGhlbGQYFCABKAgiVQoOR2V0VHdpblJlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRISCgptaW5faGVpZ2h0GAIgASgEEhMKBmhlaWdodBgDIAEoBEgAiAEBQgkKB19oZWlnaHQiRAoPR2V0VHdpblJlc3BvbnNlEiEKBHR3aW4YASABKAsyEy50d2lubGVkZ2VyLnYxLlR3aW4SDgoGaGVpZ2h0GAIgASgEIkIKD0dldFR3aW5zUmVxdWVzdBIvCghyZXF1ZXN0cxgBIAMoCzIdLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlcXVlc3QiRQoQR2V0VHdpbnNSZXNwb25zZRIxCglyZXNwb25zZXMYASADKAsyHi50d2lubGVkZ2VyLnYxLkdldFR3aW5SZXNwb25zZSKmAQoQTGlzdFR3aW5zUmVxdWVzdBIOCgZwcmVmaXgYASABKAkSDQoFb3duZXIYAiABKAkSDQoFbW9kZWwYAyABKAkSEwoLb25seV9hY3RpdmUYBCABKAgSEQoJcGFnZV9zaXplGAUgASgNEhAKCGFmdGVyX2lkGAYgASgJEhgKEHNpZ25fb2ZmX3BhcnRpZXMYByADKAkSEAoIdHdpbl9pZHMYCCADKAkijgEKEUxpc3RUd2luc1Jlc3BvbnNlEiIKBXR3aW5zGAEgAygLMhMudHdpbmxlZGdlci52MS5Ud2luEhUKDW5leHRfYWZ0ZXJfaWQYAiABKAkSDgoGaGVpZ2h0GAMgASgEEi4KCXNpZ25fb2ZmcxgEIAMoCzIbLnR3aW5sZWRnZXIudjEuVHdpblNpZ25PZmZzIjkKDFR3aW5TaWduT2ZmcxIpCglzaWduX29mZnMYASADKAsyFi50d2lubGVkZ2VyLnYxLlNpZ25PZmYiTgoRR2V0SGlzdG9yeVJlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIVCg1hZnRlcl92ZXJzaW9uGAIgASgEEhEKCXBhZ2Vfc2l6ZRgDIAEoDSJpChJHZXRIaXN0b3J5UmVzcG9uc2USKgoHdXBkYXRlcxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHdpblVwZGF0ZRIXCg9jdXJyZW50X3ZlcnNpb24YAiABKAQSDgoGaGVpZ2h0GAMgASgEIp0BChBHZXRUb3RhbHNSZXF1ZXN0Eg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgASgJEg8KB2Zyb21fdXMYAyABKAMSDQoFdG9fdXMYBCABKAMSDgoGaG91cmx5GAUgASgIEhIKCm1pbl9oZWlnaHQYBiABKAQSDwoHcGVyaW9kcxgHIAMoCRITCgtwdWJsaWNfcGFydBgIIAEoCCKAAgoGVG90YWxzEg8KB2Zyb21fdXMYASABKAMSDQoFdG9fdXMYAiABKAMSDQoFY291bnQYAyABKAQSDwoHbnVtYmVycxgEIAEoBBIhCgNtaW4YBSABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiEKA21heBgGIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSCwoDc3VtGAcgASgBEhUKDWZpcnN0X3ZlcnNpb24YCCABKAQSFAoMbGFzdF92ZXJzaW9uGAkgASgEEg4KBmRpZ2VzdBgKIAEoDBITCgtjb3JyZWN0aW9ucxgLIAEoBBIRCglyZXZpc2lvbnMYDCABKAQiXgoRR2V0VG90YWxzUmVzcG9uc2USJQoGdG90YWxzGAEgAygLMhUudHdpbmxlZGdlci52MS5Ub3RhbHMSDgoGaGVpZ2h0GAIgASgEEhIKCmlzX3ByaXZhdGUYAyABKAgigQEKDFRyYWNlUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEisKCWRpcmVjdGlvbhgCIAEoDjIYLnR3aW5sZWRnZXIudjEuRGlyZWN0aW9uEhEKCW1heF9kZXB0aBgDIAEoDRINCgVuYW1lcxgEIAMoCRIRCgltYXhfdHdpbnMYBSABKA0iTAoKVHJhY2VkVHdpbhIPCgd0d2luX2lkGAEgASgJEg0KBW1vZGVsGAIgASgJEg0KBWRlcHRoGAMgASgNEg8KB3JldGlyZWQYBCABKAgiSAoSVHJhY2VkUmVsYXRpb25zaGlwEhEKCXNvdXJjZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhEKCXRhcmdldF9pZBgDIAEoCSKWAQoNVHJhY2VSZXNwb25zZRIoCgV0d2lucxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHJhY2VkVHdpbhI4Cg1yZWxhdGlvbnNoaXBzGAIgAygLMiEudHdpbmxlZGdlci52MS5UcmFjZWRSZWxhdGlvbnNoaXASEQoJdHJ1bmNhdGVkGAMgASgIEg4KBmhlaWdodBgEIAEoBCJWCgxXYXRjaFJlcXVlc3QSEAoIdHdpbl9pZHMYASADKAkSDgoGcHJlZml4GAIgASgJEiQKBWFmdGVyGAMgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3IiYgoNV2F0Y2hSZXNwb25zZRIqCgd1cGRhdGVzGAEgAygLMhkudHdpbmxlZGdlci52MS5Ud2luVXBkYXRlEiUKBmN1cnNvchgCIAEoCzIVLnR3aW5sZWRnZXIudjEuQ3Vyc29yIiMKEEdldEFjY2Vzc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCSLHAQoRR2V0QWNjZXNzUmVzcG9uc2USDQoFb3duZXIYASABKAkSKAoFcnVsZXMYAiADKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUSKQoJc2lnbl9vZmZzGAMgAygLMhYudHdpbmxlZGdlci52MS5TaWduT2ZmEg8KB3BhcnRpYWwYBCABKAgSDgoGaGVpZ2h0GAUgASgEEi0KC2ZsZWV0X3J1bGVzGAYgAygLMhgudHdpbmxlZGdlci52MS5GbGVldFJ1bGUiQwoJRmxlZXRSdWxlEg0KBW1vZGVsGAEgASgJEicKBHJ1bGUYAiABKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUiJgoUR2V0RmxlZXRSdWxlc1JlcXVlc3QSDgoGbWVtYmVyGAEgASgJIlAKFUdldEZsZWV0UnVsZXNSZXNwb25zZRInCgVydWxlcxgBIAMoCzIYLnR3aW5sZWRnZXIudjEuRmxlZXRSdWxlEg4KBmhlaWdodBgCIAEoBCJHChRFeHBsYWluQWNjZXNzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhAKCGlkZW50aXR5GAIgASgJEgwKBHBhdGgYAyABKAki4AEKDkFjY2Vzc0RlY2lzaW9uEi0KCnBlcm1pc3Npb24YASABKA4yGS50d2lubGVkZ2VyLnYxLlBlcm1pc3Npb24SDwoHYWxsb3dlZBgCIAEoCBIlCgZncm91bmQYAyABKA4yFS50d2lubGVkZ2VyLnYxLkdyb3VuZBInCgRydWxlGAQgASgLMhkudHdpbmxlZGdlci52MS5BY2Nlc3NSdWxlEikKCXNpZ25fb2ZmcxgFIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZhITCgtmbGVldF9tb2RlbBgGIAEoCSJZChVFeHBsYWluQWNjZXNzUmVzcG9uc2USMAoJZGVjaXNpb25zGAEgAygLMh0udHdpbmxlZGdlci52MS5BY2Nlc3NEZWNpc2lvbhIOCgZoZWlnaHQYAiABKAQiKAoIVHdpbk1vdmUSDQoFb3duZXIYASABKAkSDQoFbW9kZWwYAiABKAkidQoTR2V0VHdpblJ1bGVzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSJgoFbW92ZXMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5Nb3ZlEhEKCWFzX3dyaXRlchgEIAEoCCJPCg5GYW5PdXRQcm9ncmVzcxIMCgRkb25lGAEgASgEEg4KBmZhaWxlZBgCIAEoBBINCgV0b3RhbBgDIAEoBBIQCghmaW5pc2hlZBgEIAEoCCJuCghUd2luUnVsZRIPCgd2ZXJzaW9uGAEgASgJEg4KBnJlY29yZBgCIAEoDBIQCghmb2xsb3dlZBgDIAEoCBIvCghwcm9ncmVzcxgEIAEoCzIdLnR3aW5sZWRnZXIudjEuRmFuT3V0UHJvZ3Jlc3MimQEKFEdldFR3aW5SdWxlc1Jlc3BvbnNlEiYKBXJ1bGVzGAEgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUnVsZRIOCgZoZWlnaHQYAiABKAQSLwoOaGlkZGVuX3JlYWRlcnMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5SdWxlEhgKEGhhc19tb3JlX3JlYWRlcnMYBCABKAgqWAoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhgKFERJUkVDVElPTl9ET1dOU1RSRUFNEAESFgoSRElSRUNUSU9OX1VQU1RSRUFNEAIqhgEKBkdyb3VuZBIWChJHUk9VTkRfVU5TUEVDSUZJRUQQABIWChJHUk9VTkRfT1dORVJfQURNSU4QARIUChBHUk9VTkRfUkVBRFNfQUxMEAISDwoLR1JPVU5EX1JVTEUQAxISCg5HUk9VTkRfREVGQVVMVBAEEhEKDUdST1VORF9DTE9TRUQQBTLWBwoLVHdpblNlcnZpY2USSAoHR2V0VHdpbhIdLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldFR3aW5SZXNwb25zZRJSCg1HZXRUd2luU3RyZWFtEh0udHdpbmxlZGdlci52MS5HZXRUd2luUmVxdWVzdBoeLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlc3BvbnNlKAEwARJLCghHZXRUd2lucxIeLnR3aW5sZWRnZXIudjEuR2V0VHdpbnNSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5HZXRUd2luc1Jlc3BvbnNlEk4KCUxpc3RUd2lucxIfLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVzcG9uc2USUQoKR2V0SGlzdG9yeRIgLnR3aW5sZWRnZXIudjEuR2V0SGlzdG9yeVJlcXVlc3QaIS50d2lubGVkZ2VyLnYxLkdldEhpc3RvcnlSZXNwb25zZRJOCglHZXRUb3RhbHMSHy50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1Jlc3BvbnNlEkIKBVRyYWNlEhsudHdpbmxlZGdlci52MS5UcmFjZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlRyYWNlUmVzcG9uc2USRAoFV2F0Y2gSGy50d2lubGVkZ2VyLnYxLldhdGNoUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuV2F0Y2hSZXNwb25zZTABEk4KCUdldEFjY2VzcxIfLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVzcG9uc2USWgoNRXhwbGFpbkFjY2VzcxIjLnR3aW5sZWRnZXIudjEuRXhwbGFpbkFjY2Vzc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZRJaCg1HZXRGbGVldFJ1bGVzEiMudHdpbmxlZGdlci52MS5HZXRGbGVldFJ1bGVzUmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0RmxlZXRSdWxlc1Jlc3BvbnNlElcKDEdldFR3aW5SdWxlcxIiLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVzcG9uc2VCQEIQVHdpblNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_access, file_twinledger_v1_operation, file_twinledger_v1_value]);
 
 /**
  * A position in the chain: after the operations of transaction `index` in block `height`.
@@ -525,6 +525,13 @@ export type Twin = Message<"twinledger.v1.Twin"> & {
   contents: ContentRecord[];
 
   /**
+   * Protocol 3. Its private series, erased ones included, ordered by name.
+   *
+   * @generated from field: repeated twinledger.v1.PrivateSeriesRecord private_series = 13;
+   */
+  privateSeries: PrivateSeriesRecord[];
+
+  /**
    * True when it has parts that the caller may not read.
    *
    * @generated from field: bool partial = 20;
@@ -538,6 +545,167 @@ export type Twin = Message<"twinledger.v1.Twin"> & {
  */
 export const TwinSchema: GenMessage<Twin> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_twin_service, 8);
+
+/**
+ * The ledger's record of a private series. Its samples are with its readers.
+ *
+ * @generated from message twinledger.v1.PrivateSeriesRecord
+ */
+export type PrivateSeriesRecord = Message<"twinledger.v1.PrivateSeriesRecord"> & {
+  /**
+   * Its name.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Its position among its twin's private series.
+   *
+   * @generated from field: uint32 number = 2;
+   */
+  number: number;
+
+  /**
+   * Its periods with their readers, oldest first.
+   *
+   * @generated from field: repeated twinledger.v1.PrivateSeriesRecord.Binding bindings = 3;
+   */
+  bindings: PrivateSeriesRecord_Binding[];
+
+  /**
+   * The last change of these.
+   *
+   * @generated from field: twinledger.v1.Origin origin = 4;
+   */
+  origin?: Origin | undefined;
+};
+
+/**
+ * Describes the message twinledger.v1.PrivateSeriesRecord.
+ * Use `create(PrivateSeriesRecordSchema)` to create a new message.
+ */
+export const PrivateSeriesRecordSchema: GenMessage<PrivateSeriesRecord> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_twin_service, 9);
+
+/**
+ * Who may read one period. A height of 0 means never.
+ *
+ * @generated from message twinledger.v1.PrivateSeriesRecord.Binding
+ */
+export type PrivateSeriesRecord_Binding = Message<"twinledger.v1.PrivateSeriesRecord.Binding"> & {
+  /**
+   * The twin's owner when it began.
+   *
+   * @generated from field: string owner = 1;
+   */
+  owner: string;
+
+  /**
+   * The subjects with which it began, ascending.
+   *
+   * @generated from field: repeated string readers = 2;
+   */
+  readers: string[];
+
+  /**
+   * How many days after its end a day's samples are destroyed. 0: never.
+   *
+   * @generated from field: uint32 keep_days = 3;
+   */
+  keepDays: number;
+
+  /**
+   * The beginning of its period, by the samples' own time.
+   *
+   * @generated from field: int64 from_us = 4;
+   */
+  fromUs: bigint;
+
+  /**
+   * The end of that period; the end of the year 9999 until it has ended.
+   *
+   * @generated from field: int64 to_us = 5;
+   */
+  toUs: bigint;
+
+  /**
+   * The height that made it.
+   *
+   * @generated from field: uint64 begun = 6;
+   */
+  begun: bigint;
+
+  /**
+   * The height that ended its period. It still takes late samples.
+   *
+   * @generated from field: uint64 ended = 7;
+   */
+  ended: bigint;
+
+  /**
+   * The height after which it takes no samples.
+   *
+   * @generated from field: uint64 closed = 8;
+   */
+  closed: bigint;
+
+  /**
+   * The readers who lost it, in order.
+   *
+   * @generated from field: repeated twinledger.v1.PrivateSeriesRecord.Removal removed = 9;
+   */
+  removed: PrivateSeriesRecord_Removal[];
+
+  /**
+   * The height that erased it.
+   *
+   * @generated from field: uint64 erased = 10;
+   */
+  erased: bigint;
+
+  /**
+   * The first height after it began at which the twin was transferred.
+   *
+   * @generated from field: uint64 sold = 11;
+   */
+  sold: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.PrivateSeriesRecord.Binding.
+ * Use `create(PrivateSeriesRecord_BindingSchema)` to create a new message.
+ */
+export const PrivateSeriesRecord_BindingSchema: GenMessage<PrivateSeriesRecord_Binding> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_twin_service, 9, 0);
+
+/**
+ * The removal of a reader.
+ *
+ * @generated from message twinledger.v1.PrivateSeriesRecord.Removal
+ */
+export type PrivateSeriesRecord_Removal = Message<"twinledger.v1.PrivateSeriesRecord.Removal"> & {
+  /**
+   * The subject.
+   *
+   * @generated from field: string reader = 1;
+   */
+  reader: string;
+
+  /**
+   * Its block.
+   *
+   * @generated from field: uint64 height = 2;
+   */
+  height: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.PrivateSeriesRecord.Removal.
+ * Use `create(PrivateSeriesRecord_RemovalSchema)` to create a new message.
+ */
+export const PrivateSeriesRecord_RemovalSchema: GenMessage<PrivateSeriesRecord_Removal> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_twin_service, 9, 1);
 
 /**
  * One update of one twin, as GetHistory and Watch return it.
@@ -609,7 +777,7 @@ export type TwinUpdate = Message<"twinledger.v1.TwinUpdate"> & {
  * Use `create(TwinUpdateSchema)` to create a new message.
  */
 export const TwinUpdateSchema: GenMessage<TwinUpdate> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 9);
+  messageDesc(file_twinledger_v1_twin_service, 10);
 
 /**
  * Asks for a twin.
@@ -645,7 +813,7 @@ export type GetTwinRequest = Message<"twinledger.v1.GetTwinRequest"> & {
  * Use `create(GetTwinRequestSchema)` to create a new message.
  */
 export const GetTwinRequestSchema: GenMessage<GetTwinRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 10);
+  messageDesc(file_twinledger_v1_twin_service, 11);
 
 /**
  * A twin at a height.
@@ -673,7 +841,7 @@ export type GetTwinResponse = Message<"twinledger.v1.GetTwinResponse"> & {
  * Use `create(GetTwinResponseSchema)` to create a new message.
  */
 export const GetTwinResponseSchema: GenMessage<GetTwinResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 11);
+  messageDesc(file_twinledger_v1_twin_service, 12);
 
 /**
  * Asks for several twins.
@@ -694,7 +862,7 @@ export type GetTwinsRequest = Message<"twinledger.v1.GetTwinsRequest"> & {
  * Use `create(GetTwinsRequestSchema)` to create a new message.
  */
 export const GetTwinsRequestSchema: GenMessage<GetTwinsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 12);
+  messageDesc(file_twinledger_v1_twin_service, 13);
 
 /**
  * Several twins.
@@ -715,7 +883,7 @@ export type GetTwinsResponse = Message<"twinledger.v1.GetTwinsResponse"> & {
  * Use `create(GetTwinsResponseSchema)` to create a new message.
  */
 export const GetTwinsResponseSchema: GenMessage<GetTwinsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 13);
+  messageDesc(file_twinledger_v1_twin_service, 14);
 
 /**
  * Asks for a page of twins.
@@ -787,7 +955,7 @@ export type ListTwinsRequest = Message<"twinledger.v1.ListTwinsRequest"> & {
  * Use `create(ListTwinsRequestSchema)` to create a new message.
  */
 export const ListTwinsRequestSchema: GenMessage<ListTwinsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 14);
+  messageDesc(file_twinledger_v1_twin_service, 15);
 
 /**
  * A page of twins, without their properties and relationships.
@@ -830,7 +998,7 @@ export type ListTwinsResponse = Message<"twinledger.v1.ListTwinsResponse"> & {
  * Use `create(ListTwinsResponseSchema)` to create a new message.
  */
 export const ListTwinsResponseSchema: GenMessage<ListTwinsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 15);
+  messageDesc(file_twinledger_v1_twin_service, 16);
 
 /**
  * The sign-offs of a twin that have one of the parties asked for.
@@ -851,7 +1019,7 @@ export type TwinSignOffs = Message<"twinledger.v1.TwinSignOffs"> & {
  * Use `create(TwinSignOffsSchema)` to create a new message.
  */
 export const TwinSignOffsSchema: GenMessage<TwinSignOffs> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 16);
+  messageDesc(file_twinledger_v1_twin_service, 17);
 
 /**
  * Asks for a page of a twin's history.
@@ -886,7 +1054,7 @@ export type GetHistoryRequest = Message<"twinledger.v1.GetHistoryRequest"> & {
  * Use `create(GetHistoryRequestSchema)` to create a new message.
  */
 export const GetHistoryRequestSchema: GenMessage<GetHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 17);
+  messageDesc(file_twinledger_v1_twin_service, 18);
 
 /**
  * A page of a twin's history.
@@ -922,7 +1090,7 @@ export type GetHistoryResponse = Message<"twinledger.v1.GetHistoryResponse"> & {
  * Use `create(GetHistoryResponseSchema)` to create a new message.
  */
 export const GetHistoryResponseSchema: GenMessage<GetHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 18);
+  messageDesc(file_twinledger_v1_twin_service, 19);
 
 /**
  * Asks for the totals of a series.
@@ -979,6 +1147,14 @@ export type GetTotalsRequest = Message<"twinledger.v1.GetTotalsRequest"> & {
    * @generated from field: repeated string periods = 7;
    */
   periods: string[];
+
+  /**
+   * Of a private series, count the samples from before it was private. Without this it is refused
+   * with SERIES_IS_PRIVATE. LedgerService.Prove has its other samples.
+   *
+   * @generated from field: bool public_part = 8;
+   */
+  publicPart: boolean;
 };
 
 /**
@@ -986,7 +1162,7 @@ export type GetTotalsRequest = Message<"twinledger.v1.GetTotalsRequest"> & {
  * Use `create(GetTotalsRequestSchema)` to create a new message.
  */
 export const GetTotalsRequestSchema: GenMessage<GetTotalsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 19);
+  messageDesc(file_twinledger_v1_twin_service, 20);
 
 /**
  * The totals of a series over whole hours, by the times of its samples.
@@ -1084,7 +1260,7 @@ export type Totals = Message<"twinledger.v1.Totals"> & {
  * Use `create(TotalsSchema)` to create a new message.
  */
 export const TotalsSchema: GenMessage<Totals> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 20);
+  messageDesc(file_twinledger_v1_twin_service, 21);
 
 /**
  * Totals at a height.
@@ -1105,6 +1281,13 @@ export type GetTotalsResponse = Message<"twinledger.v1.GetTotalsResponse"> & {
    * @generated from field: uint64 height = 2;
    */
   height: bigint;
+
+  /**
+   * True when the series is private, so that these are only its `public_part`.
+   *
+   * @generated from field: bool is_private = 3;
+   */
+  isPrivate: boolean;
 };
 
 /**
@@ -1112,7 +1295,7 @@ export type GetTotalsResponse = Message<"twinledger.v1.GetTotalsResponse"> & {
  * Use `create(GetTotalsResponseSchema)` to create a new message.
  */
 export const GetTotalsResponseSchema: GenMessage<GetTotalsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 21);
+  messageDesc(file_twinledger_v1_twin_service, 22);
 
 /**
  * Asks for the twins upstream or downstream of a twin.
@@ -1161,7 +1344,7 @@ export type TraceRequest = Message<"twinledger.v1.TraceRequest"> & {
  * Use `create(TraceRequestSchema)` to create a new message.
  */
 export const TraceRequestSchema: GenMessage<TraceRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 22);
+  messageDesc(file_twinledger_v1_twin_service, 23);
 
 /**
  * One twin that was reached.
@@ -1203,7 +1386,7 @@ export type TracedTwin = Message<"twinledger.v1.TracedTwin"> & {
  * Use `create(TracedTwinSchema)` to create a new message.
  */
 export const TracedTwinSchema: GenMessage<TracedTwin> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 23);
+  messageDesc(file_twinledger_v1_twin_service, 24);
 
 /**
  * One relationship that was followed.
@@ -1238,7 +1421,7 @@ export type TracedRelationship = Message<"twinledger.v1.TracedRelationship"> & {
  * Use `create(TracedRelationshipSchema)` to create a new message.
  */
 export const TracedRelationshipSchema: GenMessage<TracedRelationship> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 24);
+  messageDesc(file_twinledger_v1_twin_service, 25);
 
 /**
  * The twins and relationships that were reached.
@@ -1280,7 +1463,7 @@ export type TraceResponse = Message<"twinledger.v1.TraceResponse"> & {
  * Use `create(TraceResponseSchema)` to create a new message.
  */
 export const TraceResponseSchema: GenMessage<TraceResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 25);
+  messageDesc(file_twinledger_v1_twin_service, 26);
 
 /**
  * Asks for updates.
@@ -1315,7 +1498,7 @@ export type WatchRequest = Message<"twinledger.v1.WatchRequest"> & {
  * Use `create(WatchRequestSchema)` to create a new message.
  */
 export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 26);
+  messageDesc(file_twinledger_v1_twin_service, 27);
 
 /**
  * Some updates, in chain order. A block without updates for the caller causes no message.
@@ -1345,7 +1528,7 @@ export type WatchResponse = Message<"twinledger.v1.WatchResponse"> & {
  * Use `create(WatchResponseSchema)` to create a new message.
  */
 export const WatchResponseSchema: GenMessage<WatchResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 27);
+  messageDesc(file_twinledger_v1_twin_service, 28);
 
 /**
  * Asks for a twin's policy.
@@ -1366,7 +1549,7 @@ export type GetAccessRequest = Message<"twinledger.v1.GetAccessRequest"> & {
  * Use `create(GetAccessRequestSchema)` to create a new message.
  */
 export const GetAccessRequestSchema: GenMessage<GetAccessRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 28);
+  messageDesc(file_twinledger_v1_twin_service, 29);
 
 /**
  * A twin's policy.
@@ -1423,7 +1606,7 @@ export type GetAccessResponse = Message<"twinledger.v1.GetAccessResponse"> & {
  * Use `create(GetAccessResponseSchema)` to create a new message.
  */
 export const GetAccessResponseSchema: GenMessage<GetAccessResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 29);
+  messageDesc(file_twinledger_v1_twin_service, 30);
 
 /**
  * A member's access rule for all its twins of a model.
@@ -1451,7 +1634,7 @@ export type FleetRule = Message<"twinledger.v1.FleetRule"> & {
  * Use `create(FleetRuleSchema)` to create a new message.
  */
 export const FleetRuleSchema: GenMessage<FleetRule> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 30);
+  messageDesc(file_twinledger_v1_twin_service, 31);
 
 /**
  * Asks for a member's fleet rules.
@@ -1472,7 +1655,7 @@ export type GetFleetRulesRequest = Message<"twinledger.v1.GetFleetRulesRequest">
  * Use `create(GetFleetRulesRequestSchema)` to create a new message.
  */
 export const GetFleetRulesRequestSchema: GenMessage<GetFleetRulesRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 31);
+  messageDesc(file_twinledger_v1_twin_service, 32);
 
 /**
  * A member's fleet rules.
@@ -1500,7 +1683,7 @@ export type GetFleetRulesResponse = Message<"twinledger.v1.GetFleetRulesResponse
  * Use `create(GetFleetRulesResponseSchema)` to create a new message.
  */
 export const GetFleetRulesResponseSchema: GenMessage<GetFleetRulesResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 32);
+  messageDesc(file_twinledger_v1_twin_service, 33);
 
 /**
  * Asks which rule decides.
@@ -1535,7 +1718,7 @@ export type ExplainAccessRequest = Message<"twinledger.v1.ExplainAccessRequest">
  * Use `create(ExplainAccessRequestSchema)` to create a new message.
  */
 export const ExplainAccessRequestSchema: GenMessage<ExplainAccessRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 33);
+  messageDesc(file_twinledger_v1_twin_service, 34);
 
 /**
  * One decision.
@@ -1591,7 +1774,7 @@ export type AccessDecision = Message<"twinledger.v1.AccessDecision"> & {
  * Use `create(AccessDecisionSchema)` to create a new message.
  */
 export const AccessDecisionSchema: GenMessage<AccessDecision> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 34);
+  messageDesc(file_twinledger_v1_twin_service, 35);
 
 /**
  * The decisions, one for each permission.
@@ -1620,7 +1803,7 @@ export type ExplainAccessResponse = Message<"twinledger.v1.ExplainAccessResponse
  * Use `create(ExplainAccessResponseSchema)` to create a new message.
  */
 export const ExplainAccessResponseSchema: GenMessage<ExplainAccessResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 35);
+  messageDesc(file_twinledger_v1_twin_service, 36);
 
 /**
  * A transfer or a migration of a twin.
@@ -1648,7 +1831,7 @@ export type TwinMove = Message<"twinledger.v1.TwinMove"> & {
  * Use `create(TwinMoveSchema)` to create a new message.
  */
 export const TwinMoveSchema: GenMessage<TwinMove> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 36);
+  messageDesc(file_twinledger_v1_twin_service, 37);
 
 /**
  * Asks for the rules that bind a twin.
@@ -1691,7 +1874,7 @@ export type GetTwinRulesRequest = Message<"twinledger.v1.GetTwinRulesRequest"> &
  * Use `create(GetTwinRulesRequestSchema)` to create a new message.
  */
 export const GetTwinRulesRequestSchema: GenMessage<GetTwinRulesRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 37);
+  messageDesc(file_twinledger_v1_twin_service, 38);
 
 /**
  * How far a rule's last action on each related twin has come.
@@ -1733,7 +1916,7 @@ export type FanOutProgress = Message<"twinledger.v1.FanOutProgress"> & {
  * Use `create(FanOutProgressSchema)` to create a new message.
  */
 export const FanOutProgressSchema: GenMessage<FanOutProgress> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 38);
+  messageDesc(file_twinledger_v1_twin_service, 39);
 
 /**
  * A version of a rule that binds a twin.
@@ -1775,7 +1958,7 @@ export type TwinRule = Message<"twinledger.v1.TwinRule"> & {
  * Use `create(TwinRuleSchema)` to create a new message.
  */
 export const TwinRuleSchema: GenMessage<TwinRule> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 39);
+  messageDesc(file_twinledger_v1_twin_service, 40);
 
 /**
  * The rules that bind a twin.
@@ -1818,7 +2001,7 @@ export type GetTwinRulesResponse = Message<"twinledger.v1.GetTwinRulesResponse">
  * Use `create(GetTwinRulesResponseSchema)` to create a new message.
  */
 export const GetTwinRulesResponseSchema: GenMessage<GetTwinRulesResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 40);
+  messageDesc(file_twinledger_v1_twin_service, 41);
 
 /**
  * The direction in which to follow relationships.

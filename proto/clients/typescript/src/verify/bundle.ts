@@ -12,11 +12,12 @@ import { bytes, int, list, nullable, orElse, record, type Shape, str, time } fro
 
 /** The most bytes that any proof file has. */
 export const MAX_BYTES = 16 << 20;
-/** A valid bundle has fewer: at its densest, it has 4 values in the 86 bytes of an absent key. */
+/** A valid bundle has fewer: at its densest, it has 2 values in the 60 bytes of an excerpt's step. */
 export const VALUES_MAX = 800_000;
 const FIRST_LINE = "twinledger-proof/v1\n";
 
-const optionalBytes = orElse(list(bytes), () => []);
+const optional = <T>(item: Shape<T>) => orElse(list(item), () => []);
+const optionalBytes = optional(bytes);
 const block = record("BlockProof", { header: bytes, path: bytes });
 const twin = record("TwinProof", { block, record: bytes, proof: bytes });
 const leaf = record("DisclosedLeaf", { key: bytes, salt: bytes, record: bytes });
@@ -48,6 +49,24 @@ const receipt = record(
   },
   "effects",
 );
+const state = record("SeriesState", { block, twin: part, number: int, values: list(value) });
+const refused = optional(record("Refusal", { key: int, code: str }));
+const segment = record(
+  "SegmentProof",
+  { details: bytes, excerpt: list(bytes), refused },
+  "refused",
+);
+const day = record(
+  "DayProof",
+  { lacks: str, seal: int, links: bytes, excerpt: optionalBytes, segments: optional(segment) },
+  "excerpt",
+  "segments",
+);
+const series = record(
+  "SeriesClaim",
+  { state, fromUs: int, toUs: int, detail: str, days: list(day), withheld: optional(int) },
+  "withheld",
+);
 
 const CLAIMS = {
   head: record("HeadClaim", { block, consortium: bytes }),
@@ -78,11 +97,18 @@ const CLAIMS = {
   transactions: record("TransactionsClaim", {
     blocks: list(record("BlockOutcomes", { block, transactions: list(outcome) })),
   }),
-  case: record("CaseClaim", {
-    id: str,
-    states: list(record("BlockState", { block, twins: list(part), values: list(value) })),
-    blocks: list(record("BlockReceipts", { block, receipts: list(receipt) })),
-  }),
+  case: record(
+    "CaseClaim",
+    {
+      id: str,
+      states: list(record("BlockState", { block, twins: list(part), values: list(value) })),
+      blocks: list(record("BlockReceipts", { block, receipts: list(receipt) })),
+      private: optional(series),
+    },
+    "private",
+  ),
+  series,
+  false_seal: record("FalseSealClaim", { state, day: int, key: int, proof: day }),
 };
 
 const genesisAnchor = record("GenesisAnchor", { genesis: bytes });
@@ -109,6 +135,7 @@ export type ValueProof = ReturnType<typeof value>;
 export type OutcomeProof = ReturnType<typeof outcome>;
 export type PartProof = ReturnType<typeof part>;
 export type ReceiptProof = ReturnType<typeof receipt>;
+export type DayProof = ReturnType<typeof day>;
 export type HeadProof = ReturnType<typeof headProof>;
 export type ChangeProof = ReturnType<typeof changeProof>;
 export type RecoveryProof = ReturnType<typeof recoveryProof>;

@@ -19,6 +19,7 @@ import type {
   RelationshipLeaf,
   TwinLeaves,
 } from "./result.js";
+import type { CheckedSeries } from "./series/result.js";
 
 export interface CheckedCase {
   readonly kind: "case";
@@ -32,6 +33,8 @@ export interface CheckedCase {
   readonly values: readonly Course[];
   /** By twin and name, as of the last state. */
   readonly series: readonly CaseSeries[];
+  /** Those of the twin `id`, by name. */
+  readonly privateSeries: readonly CheckedSeries[];
   /** The ids of the models whose definitions are in the file. */
   readonly models: readonly string[];
   /** Their display names by id; empty if a model has none. */

@@ -15,6 +15,7 @@ export {
 } from "../wording/describe.js";
 export { describeDisclosure } from "../wording/disclosure.js";
 export { describeEntry, type EntryDescription } from "../wording/entries.js";
+export { describeGap } from "../wording/series.js";
 export { type Claim, MAX_BYTES } from "./bundle.js";
 export type * from "./case-result.js";
 export { checkClaim } from "./claims/checks.js";
@@ -22,4 +23,5 @@ export { checkSamples, type Sample } from "./claims/totals.js";
 export { type VerifyOptions, verifyFile } from "./files.js";
 export { checkBareClaim, type Followed, follow, truncation } from "./light-client.js";
 export type * from "./result.js";
+export type * from "./series/result.js";
 export { trustedHead, verify, verifyRecovery } from "./verify.js";

@@ -11,6 +11,7 @@ import type { TransactionBody } from "../v1/transaction_pb.js";
 import type { Claim, ValueProof } from "./bundle.js";
 import type { CheckedCase } from "./case-result.js";
 import type { Limits } from "./chain/consortium.js";
+import type { CheckedFalseSeal, CheckedSeries } from "./series/result.js";
 
 /** The result for any proof file. `proven` is that of its first bundle. */
 export type VerifiedFile = VerifiedBundle | VerifiedTrace | VerifiedApproval;
@@ -69,7 +70,9 @@ export type CheckedClaim =
   | CheckedState
   | CheckedParts
   | CheckedTransactions
-  | CheckedCase;
+  | CheckedCase
+  | CheckedSeries
+  | CheckedFalseSeal;
 
 interface Checked<Kind extends Claim["kind"]> {
   readonly kind: Kind;
@@ -260,7 +263,8 @@ export interface Origin {
 }
 
 /** A leaf of a twin's tree. */
-export type Leaf = PropertyLeaf | RelationshipLeaf | CommandLeaf | SeriesLeaf | ContentLeaf;
+export type Leaf =
+  PropertyLeaf | RelationshipLeaf | CommandLeaf | SeriesLeaf | ContentLeaf | PrivateSeriesLeaf;
 
 interface LeafOf<Kind> {
   readonly kind: Kind;
@@ -321,6 +325,28 @@ export interface ContentLeaf extends LeafOf<"content"> {
   }[];
   readonly erasedThrough: bigint;
   readonly erasure: Origin | null;
+}
+
+/** The ledger's record of a private series. A `SeriesLeaf` of its name has only earlier samples. */
+export interface PrivateSeriesLeaf extends LeafOf<"private series"> {
+  readonly name: string;
+  readonly number: bigint;
+  readonly bindings: readonly SeriesBinding[];
+}
+
+/** Who may read one period of a private series. A height of 0 means never. */
+export interface SeriesBinding {
+  readonly owner: string;
+  readonly readers: readonly string[];
+  readonly keepDays: bigint;
+  readonly fromUs: bigint;
+  readonly toUs: bigint;
+  readonly begun: bigint;
+  readonly ended: bigint;
+  readonly closed: bigint;
+  readonly removed: readonly [reader: string, height: bigint][];
+  readonly erased: bigint;
+  readonly sold: bigint;
 }
 
 /** A private value, or the description of a file, that matches the proven commitment. */

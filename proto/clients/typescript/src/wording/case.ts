@@ -16,6 +16,7 @@ import { byKind, present } from "./leaves.js";
 import { linkSentence, linksAtAGlance, quantity, relatedSentences, twinPhrase } from "./links.js";
 import { unitText } from "./models.js";
 import { name, names, partPhrase, plural, propertyPhrase, some, value, when } from "./phrases.js";
+import { mainSentence, seriesSentences, sourceSentences } from "./series.js";
 import { corrected, figuresPhrase } from "./totals.js";
 
 /** Beyond the headline and the timeline, a summary has the sentences that fit into this. */
@@ -34,6 +35,7 @@ export function* caseSummary(claim: CheckedCase): Generator<string> {
     headline(claim, entries),
     ...timelineSummary(entries),
     ...linksAtAGlance(claim),
+    ...claim.privateSeries.map((each) => [mainSentence(each), ...sourceSentences(each)].join(" ")),
   ];
   const changed = courses.filter(hasChanged);
   const further = [
@@ -67,6 +69,7 @@ export function* caseStatements(claim: CheckedCase): Generator<string> {
   yield* claim.links.map(linkSentence);
   yield* claim.values.flatMap((course) => course.points.map((point) => `${held(course, point)}.`));
   yield* claim.series.map((each) => seriesSentence(each, claim));
+  for (const each of claim.privateSeries) yield* seriesSentences(each);
   for (const { header, twins } of claim.states) {
     for (const { twin, leaves } of twins) {
       const model = twin.model && ` (model ${value(twin.model)})`;

@@ -22,6 +22,8 @@ import { summarize } from "./summaries.js";
  * ledger: in a web page, insert it as text and never as HTML.
  */
 export interface Description {
+  /** False if a private series has a gap or a disputed seal. It is then proven only in part. */
+  readonly isComplete: boolean;
   /** The claim in half a page at most. It is the very array `summary`, if that is so short. */
   readonly overview: readonly string[];
   /** The claim in full: the main sentence, which stands alone; how many signed; then the others. */
@@ -84,14 +86,15 @@ export function describe(file: VerifiedFile): Description {
   const details = Array.from(detailLines(file), legible);
   const width = Math.max(...signatures.map(({ company }) => company.length));
   const table = signatures.map(({ company, words }) => `${company.padEnd(width)}  ${words}`);
+  const isComplete = hasNoGap(file.proven);
   const text = [
-    section("PROVEN", overview),
+    section(isComplete ? "PROVEN" : "PROVEN IN PART", overview),
     section("WHO SIGNED", [...table, quorumSentence]),
     section("WHAT THIS DOES NOT PROVE", notProven),
     ...(overview === summary ? [] : [section("THE STATEMENT IN FULL", summary)]),
     section("TECHNICAL DETAILS", details),
   ].join("\n\n");
-  return { overview, summary, signatures, quorumSentence, notProven, details, text };
+  return { isComplete, overview, summary, signatures, quorumSentence, notProven, details, text };
 }
 
 /** Returns what it means that verifying a file threw this error. */
@@ -100,6 +103,11 @@ export function describeFailure(failure: LedgerError): FailureDescription {
   const summary = FAILURES[error.code] ?? [FAILED, NO_VERDICT];
   const report = withOwnNames(`Error ${error.summary}\n  Next: ${error.nextStep}`, legibleQuote);
   return { summary, text: `${section("NOT PROVEN", summary)}\n\n${report}` };
+}
+
+function hasNoGap({ claim }: Proven): boolean {
+  if (claim.kind === "case") return claim.privateSeries.every((each) => each.complete);
+  return claim.kind !== "series" || claim.complete;
 }
 
 function section(title: string, lines: readonly string[]): string {

@@ -20,6 +20,7 @@ import type { Applied, CheckedCase } from "../verify/case-result.js";
 import type { ProvenTotals } from "../verify/result.js";
 import { grouped, moment } from "./formats.js";
 import { listing, name, partPhrase, plural, some } from "./phrases.js";
+import { disclosureSentence } from "./series.js";
 
 const NAMED_MAX = 20;
 /** The fields that an operation's own phrase names, or that say nothing about a twin. */
@@ -66,6 +67,7 @@ function* sentences(claim: CheckedCase): Generator<string> {
     yield `Of those links, the FURTHER values of ${counted(ofLinks, "property", "properties")}.`;
   }
   yield* claim.series.map(totalsSentence);
+  yield* claim.privateSeries.map(disclosureSentence);
   if (claim.operations.length) yield* operationSentences(claim.operations, keys);
   const known = new Set([...twins, ...records.map(({ twin }) => twin.model)]);
   const contents = distinct(claim.operations.flatMap((it) => [...contentsOf(it.operation, known)]));

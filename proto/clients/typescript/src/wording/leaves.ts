@@ -3,7 +3,8 @@
 import { toHex } from "../core/bytes.js";
 import { fail } from "../core/errors.js";
 import { partition } from "../core/names.js";
-import type { CommandLeaf, ContentLeaf, Leaf, Origin } from "../verify/result.js";
+import { presentReaders } from "../verify/claims/records.js";
+import type { CommandLeaf, ContentLeaf, Leaf, Origin, SeriesBinding } from "../verify/result.js";
 import { moment } from "./formats.js";
 import { type Json, jsonText, object, valueJson } from "./json.js";
 import {
@@ -18,6 +19,7 @@ import {
   propertyPhrase,
   readersPhrase,
   requestPhrase,
+  seriesReaders,
   value,
   withThe,
 } from "./phrases.js";
@@ -42,6 +44,11 @@ const KINDS: Record<Leaf["kind"], Kind> = {
   content: {
     nouns: ["private property or file", "private properties or files"],
     written: "The record alone does not show what it says. It was last written by",
+  },
+  "private series": {
+    nouns: ["private series", "private series"],
+    written:
+      "No count or latest value in this file includes its private samples. It was last changed by",
   },
 };
 
@@ -84,6 +91,10 @@ export function present(twinId: string, leaf: Leaf): string {
       return command(twinId, leaf);
     case "content":
       return content(twinId, leaf);
+    case "private series": {
+      const readers = seriesReaders([...new Set(leaf.bindings.flatMap(presentReaders))].sort());
+      return `a record of the PRIVATE series ${name(leaf.name)} of ${name(twinId)} (all or some of it for ${readers})`;
+    }
   }
 }
 
@@ -120,6 +131,8 @@ export function absent(twinId: string, key: string): string {
     }
     case "content":
       return `no record of ${contentPhrase(twinId, rest)}`;
+    case "private":
+      return `no record that ${partPhrase(twinId, partition(rest, "/")[1])} is a private series`;
     default: {
       let caveat = `longer names, beginning ${name(rest)}/, and private values are not covered`;
       if (rest.includes("/"))
@@ -133,6 +146,7 @@ export function absent(twinId: string, key: string): string {
 export function leafLine(twinId: string, leaf: Leaf): string {
   if (leaf.kind === "property") return `${twinId} ${leaf.key} = ${jsonText(valueJson(leaf.value))}`;
   const fields = [...leaf.fields].map(([key, item]): [string, Json] => [key, valueJson(item)]);
+  if (leaf.kind === "private series") fields.push(["bindings", leaf.bindings.map(bindingJson)]);
   const decoded = leaf.kind === "content" ? contentFields(leaf) : [];
   // The naming stands first, and no field of the record replaces it.
   return `${twinId} ${jsonText(new Map([...naming(leaf), ...fields, ...decoded, ...naming(leaf)]))}`;
@@ -152,6 +166,11 @@ function contentFields({ commitment, erasure, holders }: ContentLeaf): Map<strin
     erasure: erasure && originJson(erasure),
     holders: holders.map(({ member, since, asked }) => object({ member, since, asked })),
   });
+}
+
+function bindingJson({ owner, readers, keepDays, fromUs, toUs, ...heights }: SeriesBinding): Json {
+  const terms = { owner, readers: [...readers], keep_days: keepDays, from_us: fromUs, to_us: toUs };
+  return object({ ...terms, ...heights, removed: [...heights.removed] });
 }
 
 function originJson(origin: Origin): Json {

@@ -2,11 +2,13 @@
 
 import type {
   CheckedClaim,
+  CheckedParts,
   CheckedProperty,
   CheckedState,
   CheckedTransaction,
   VerifiedFile,
 } from "../verify/result.js";
+import { type CheckedSeries, shownTotals } from "../verify/series/result.js";
 import { caseLimits } from "./case.js";
 import { plural } from "./phrases.js";
 import { isPruned } from "./summaries.js";
@@ -26,9 +28,9 @@ const OF_APPROVALS = [
   "That the reasons are true, or that the approvers understood what they signed.",
   "Answers that were later replaced by another answer for the same party.",
 ];
+const AUTHORS =
+  "Who recorded the samples: anybody who may write the series can add some, with earlier dates.";
 const OF_TOTALS = [
-  TRUTH,
-  "Who recorded the samples: anybody who may write the series can add some, with earlier dates.",
   "That every reading was recorded, or that its date is right: its author chooses it.",
   "The unit, or that all samples have the same one: the twin's model may have changed.",
   "That no readings of the thing are recorded under another name.",
@@ -39,6 +41,9 @@ const OF_TOTALS = [
 export function* limits(file: VerifiedFile): Generator<string> {
   if (file.kind === "bundle") yield* ofClaim(file.proven.claim, file.checkedFile !== undefined);
   else yield* file.kind === "trace" ? OF_TRACES : OF_APPROVALS;
+  if (countsPublicSamples(file.proven.claim)) {
+    yield "That there are no further, private samples: those need a proof of their own.";
+  }
   const who = file.kind === "approval" ? "other companies" : "the companies";
   yield `That ${who} approve of it: their servers sign automatically what is recorded.`;
   yield "That this is still the newest: values, and the list of companies, may have changed.";
@@ -75,7 +80,18 @@ function ofClaim(claim: CheckedClaim, isFileChecked: boolean): Iterable<string> 
     case "transactions":
       return [TRUTH, "That there are no other transactions."];
     case "case":
-      return [...caseLimits(claim), TRUTH];
+      return new Set([
+        ...caseLimits(claim),
+        ...claim.privateSeries.flatMap((each) => [...ofSeries(each)]),
+        TRUTH,
+      ]);
+    case "series":
+      return ofSeries(claim);
+    case "false_seal":
+      return [
+        "That it was done on purpose, or that no later seal has put it right.",
+        "Anything about the seal's other series and hours.",
+      ];
   }
 }
 
@@ -112,9 +128,30 @@ function* ofTransaction({ transaction, receipt }: CheckedTransaction): Generator
 }
 
 function* ofState({ totals }: CheckedState): Generator<string> {
-  if (totals) yield* OF_TOTALS;
+  if (totals) yield* [TRUTH, AUTHORS, ...OF_TOTALS];
   if (totals?.notDetailed) {
     const samples = plural(totals.notDetailed, "corrected sample");
     yield `The old values of ${samples}, who corrected them, when and why.`;
   }
+}
+
+function* ofSeries(claim: CheckedSeries): Generator<string> {
+  if (!claim.complete) yield "The figures of the whole period: this file has gaps.";
+  if (claim.seals.length)
+    yield "That a seal holds what was sent: that is the word of those who vouch.";
+  if (claim.authors.length || shownTotals(claim).corrections.length) {
+    yield "That the authors of unsealed data had the right to send it, and that it fits the twin's model: that is the word of the proof's maker.";
+  }
+  if (claim.seals.length || claim.publicCount) yield AUTHORS;
+  yield* [TRUTH, ...OF_TOTALS];
+}
+
+/** Returns whether it has figures of a series, and cannot show that the series is not private. */
+function countsPublicSamples(claim: CheckedClaim): boolean {
+  const hasSeries = ({ twins }: Pick<CheckedParts, "twins">) =>
+    twins.some(({ leaves }) => leaves.some(({ kind }) => kind === "series"));
+  if (claim.kind === "parts") return hasSeries(claim);
+  if (claim.kind === "case") return claim.series.length > 0 || claim.states.some(hasSeries);
+  if (claim.kind === "property") return claim.key.startsWith("telemetry/");
+  return claim.kind === "silence" || (claim.kind === "state" && claim.totals !== null);
 }

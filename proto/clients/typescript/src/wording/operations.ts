@@ -13,6 +13,7 @@ import {
 import type { PutContent, ShareContent } from "../v1/content_pb.js";
 import type * as wire from "../v1/operation_pb.js";
 import { OperationSchema, RoleSchema, Section } from "../v1/operation_pb.js";
+import type * as series from "../v1/private_series_pb.js";
 import { type AddRule, RuleDefinitionSchema } from "../v1/rule_pb.js";
 import type {
   Batch,
@@ -21,7 +22,8 @@ import type {
   RecountSamples,
 } from "../v1/telemetry_pb.js";
 import type { Value } from "../v1/value_pb.js";
-import { moment } from "./formats.js";
+import { DAY_US } from "../verify/series/days.js";
+import { day, moment } from "./formats.js";
 import { nodeChange, proposal } from "./governance.js";
 import { enumName } from "./json.js";
 import {
@@ -38,6 +40,7 @@ import {
   propertyPhrase,
   readersPhrase,
   requestPhrase,
+  seriesReaders,
   subjectPhrase,
   value,
   withThe,
@@ -108,6 +111,39 @@ function* conditionsOf(message: Kind["value"]): Generator<string> {
     yield "on condition that it replaced no value that was observed later";
   }
   if ("reason" in message && message.reason) yield forReason(message.reason);
+}
+
+// Private series.
+
+function privateFor({ readers, keepDays }: series.BindSeries | series.SetPrivateModel): string {
+  return `private for ${seriesReaders(readers)}, kept for ${keepDays ? plural(keepDays, "day") : "ever"}`;
+}
+
+function bindSeries(it: series.BindSeries): Action[] {
+  const replaces = it.replaces ? ", in place of any present readers" : "";
+  const reopens = it.reopens ? ", also in periods that were erased" : "";
+  return [
+    [
+      "make",
+      `${name(it.twinId)}'s series ${names(it.series)} ${privateFor(it)}${replaces}${reopens}`,
+    ],
+  ];
+}
+
+function privateSamples(it: series.UnshareSeries | series.EraseSeries): string {
+  const period = it.formerOwner && ` from when it belonged to ${name(it.formerOwner)}`;
+  return `the private samples of ${name(it.twinId)}'s series ${names(it.series)}${period}`;
+}
+
+function setPrivateModel(it: series.SetPrivateModel): Action[] {
+  const all = `the series of their company's twins of model ${value(it.model)}`;
+  return [
+    it.readers.length ? ["make", `${all} ${privateFor(it)}`] : ["stop", `making ${all} private`],
+  ];
+}
+
+function dayOf(it: Pick<series.SealDay, "collection" | "day">): string {
+  return `${day(BigInt(it.day) * DAY_US)} in the collection ${name(it.collection)}`;
 }
 
 // Twins.
@@ -320,6 +356,19 @@ const ACTIONS: { [K in keyof Messages]: (message: Messages[K]) => Action[] } = {
   putContent,
   shareContent,
   eraseContent: (it) => [["erase", contentPhrase(it.twinId, it.path)]],
+  bindSeries,
+  unshareSeries: (it) => [
+    ["stop", `sharing ${privateSamples(it)} with ${seriesReaders(it.readers)}`],
+  ],
+  eraseSeries: (it) => [["erase", privateSamples(it)]],
+  setPrivateModel,
+  commitSegment: (it) => [
+    ["add", `private ${it.corrects ? "corrections" : "samples"} to ${dayOf(it)}`],
+  ],
+  sealDay: (it) => [
+    ["make", `seal ${it.number} of ${dayOf(it)}, over ${plural(it.segments, "segment")}`],
+  ],
+  answerSeal: (it) => [[it.confirms ? "confirm" : "dispute", `seal ${it.number} of ${dayOf(it)}`]],
   retireTwin,
   migrateTwin,
   transferTwin,

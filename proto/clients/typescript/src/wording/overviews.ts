@@ -54,6 +54,9 @@ const WARNINGS: readonly Warning[] = [
   { pattern: /but that did NOT count/, label: "an answer that did NOT count" },
   { pattern: /^Their signatures are not/, label: "signatures left out" },
   { pattern: /NOT (CHECKED|COUNTED): /, label: "samples NOT CHECKED" },
+  { pattern: /a record of the PRIVATE series /, label: "a PRIVATE series" },
+  { pattern: /^GAP: /, label: "a GAP" },
+  { pattern: /sealed days? are the word of /, label: "whose word a seal is" },
   { pattern: /was retired and (replaced by|belonged to) /, label: "a retired twin" },
   { pattern: /^This file does not show /, label: "models left out" },
   {
@@ -347,8 +350,9 @@ function newestValues(leaves: readonly Leaf[]): string {
 
 /** Returns `soh = 83` for each reported value and series. */
 function valuePhrases(leaves: readonly Leaf[]): string[] {
+  const nowPrivate = new Set(leaves.map((leaf) => leaf.kind === "private series" && leaf.name));
   return leaves.flatMap((leaf) => {
-    if (leaf.kind === "series")
+    if (leaf.kind === "series" && !nowPrivate.has(leaf.name))
       return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
     const isReported = leaf.kind === "property" && leaf.section === "reported";
     return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];

@@ -178,3 +178,10 @@ export function grouping<T>(items: readonly T[], keyOf: (item: T) => string): Ma
   }
   return groups;
 }
+
+/** Returns the words for the readers of a private series, among whom may be `all`. */
+export function seriesReaders(readers: readonly string[]): string {
+  return (
+    listing(readers.map((it) => (it === "all" ? "every company" : subjectPhrase(it)))) || "nobody"
+  );
+}

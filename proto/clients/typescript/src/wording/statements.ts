@@ -17,6 +17,7 @@ import type {
   Update,
   VerifiedFile,
 } from "../verify/result.js";
+import { shownTotals } from "../verify/series/result.js";
 import { caseStatements } from "./case.js";
 import { timeText } from "./formats.js";
 import { jsonText, object, operationJson, valueJson } from "./json.js";
@@ -87,6 +88,16 @@ function claimStatements(claim: CheckedClaim): string[] {
       });
     case "case":
       return [...caseStatements(claim)];
+    case "series": {
+      const gaps = claim.gaps.length ? plural(claim.gaps.length, "gap") : "no gap";
+      return [
+        `After the block of height ${header.height} the series had these seals and segments, whose excerpts leave ${gaps}.`,
+      ];
+    }
+    case "false_seal":
+      return [
+        `Seal ${claim.number} of ${claim.collection}/${claim.day} has the root ${toHex(claim.root)}.`,
+      ];
   }
 }
 
@@ -165,6 +176,15 @@ export function values(file: VerifiedFile): string[] {
       return [...leafLines(claim), ...claim.updates.map(updateLine)];
     case "state":
       return claim.totals?.periods.map(periodLine) ?? [];
+    case "series": {
+      const { periods, samples } = shownTotals(claim);
+      return [
+        ...periods.map(periodLine),
+        ...samples.map(
+          (it) => `Sample at ${timeText(it.timeUs)}: ${jsonText(valueJson(it.value))}`,
+        ),
+      ];
+    }
     case "transaction":
       return claim.transaction.body.operations.map(
         (each, index) => `Requested as operation ${index}: ${jsonText(operationJson(each))}`,

@@ -32,6 +32,7 @@ import { absent, byKind, countLeaves, originSentence, present } from "./leaves.j
 import { modelSentences } from "./models.js";
 import { done } from "./operations.js";
 import { grouping, name, names, plural, value, when } from "./phrases.js";
+import { falseSealSentences, seriesSentences } from "./series.js";
 import { totalsSentences } from "./totals.js";
 import { outcomeSentences } from "./transactions.js";
 
@@ -90,6 +91,10 @@ function claimSentences(claim: CheckedClaim, checkedFile: CheckedFile): Iterable
       return transactions(claim);
     case "case":
       return caseSummary(claim);
+    case "series":
+      return seriesSentences(claim);
+    case "false_seal":
+      return falseSealSentences(claim);
   }
 }
 

@@ -6,6 +6,10 @@ import { forReason, names, partPhrase, plural, value, when } from "./phrases.js"
 
 export function* totalsSentences(totals: ProvenTotals, header: BlockHeader): Generator<string> {
   yield `On ${when(header)} the ledger had recorded ${figuresPhrase(totals)}. ${corrected(totals)}`;
+  yield* correctionSentences(totals);
+}
+
+export function* correctionSentences(totals: ProvenTotals): Generator<string> {
   for (const correction of totals.corrections) {
     const { blockTimeUs, authors } = correction.origin;
     yield `On ${moment(blockTimeUs)} ${names(authors)} ${correctionPhrase(correction)}.`;

@@ -14,6 +14,8 @@ import type { ClaimOf, ReceiptProof, ValueProof } from "../bundle.js";
 import type { Applied, CaseState, CheckedCase, Course, Point } from "../case-result.js";
 import { checkIncluded } from "../chain/trust.js";
 import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../result.js";
+import { type CheckedSeries, shownTotals } from "../series/result.js";
+import { checkSeries } from "../series/series.js";
 import { decodePath, positionOf, verifyInBlock } from "../trees.js";
 import { Meanings, modelsIn } from "./models.js";
 import { checkOrder, checkPart, checkValue } from "./state.js";
@@ -40,6 +42,8 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
     twins: twins.map((part) => checkPart(header, part)),
   }));
   const [meanings, totals] = errorsAs("PROOF_STATE", () => checkRecords(last));
+  const privateSeries = checkPrivate(claim, head);
+  headers.push(...privateSeries.map((each) => each.header));
   const checked = errorsAs("PROOF_TRANSACTION", () => {
     const heights = blocks.map((each) => each.header.height);
     checkOrder(heights, natural, "PROOF_TRANSACTION");
@@ -57,6 +61,7 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
       states,
       values: coursesOf(states, meanings),
       series,
+      privateSeries,
       models: meanings.ids,
       modelLabels: meanings.labels,
       ...timelineAndLinks(claim.id, operations, states, series),
@@ -64,6 +69,15 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
       receipts: checked.map((each) => each.receipt),
     };
   });
+}
+
+function checkPrivate(claim: ClaimOf<"case">, head: Checkpoint): CheckedSeries[] {
+  const all = claim.private.map((each) => checkSeries(each, head));
+  const names = all.map((each) => shownTotals(each).series);
+  checkOrder(names, natural, "PROOF_STATE");
+  if (all.some(({ id }) => id !== claim.id))
+    fail("PROOF_STATE", "it has a private series of another twin");
+  return all;
 }
 
 /** Returns the last state. */

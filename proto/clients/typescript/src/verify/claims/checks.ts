@@ -12,6 +12,8 @@ import { domainHash, HASH_SIZE, transactionId, treeHash, ZERO_HASH } from "../..
 import type { Claim, ClaimOf, DisclosedLeaf, TwinProof } from "../bundle.js";
 import { checkIncluded, readConsortium } from "../chain/trust.js";
 import type { CheckedClaim, Checkpoint, Transaction, TwinRecord, Update } from "../result.js";
+import { checkFalseSeal } from "../series/false-seal.js";
+import { checkSeries } from "../series/series.js";
 import { bytes } from "../shapes.js";
 import { decodeStateProof, positionOf, propertyRoot, verifyLeaf, verifyValue } from "../trees.js";
 import { checkCase } from "./case.js";
@@ -165,6 +167,8 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
     },
 
     case: checkCase,
+    series: checkSeries,
+    false_seal: checkFalseSeal,
   };
 
 function checkTwin(id: string, proof: TwinProof, head: Checkpoint) {

@@ -5,7 +5,7 @@ import { type CanonicalMap, decode } from "../../core/canonical.js";
 import { attempt, errorsAs, fail } from "../../core/errors.js";
 import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
-import type { Leaf, Origin, TwinRecord } from "../result.js";
+import type { Leaf, Origin, SeriesBinding, TwinRecord } from "../result.js";
 import {
   anything,
   bool,
@@ -32,15 +32,17 @@ export const LEAF_KINDS = new Map<string, Leaf["kind"]>([
   ["command/", "command"],
   ["telemetry/", "series"],
   ["content/", "content"],
+  ["private/", "private series"],
 ]);
 
 /** The first segments of the keys that are leaves of the state tree itself. */
 export const STATE_PREFIXES: readonly string[] = `
-  allowances allowance-used/
-  consortium configuration protocol proposals proposal/ identity/ recovery/ evidence/ endorsement/ own-changes/
-  dead-node/ dead-key/ dead-member/ model/ compiled/ twin/ policy/ command-list/ totals/ content-version/ rule/
-  rule-version/ acceptance/ accepted/ fired/ correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/
-  fan-out/ relationship-types/ approvals open-approvals/ approval/`
+  consortium configuration protocol proposals proposal/ identity/ recovery/ evidence/ endorsement/
+  allowances allowance-used/ own-changes/ dead-node/ dead-key/ dead-member/ model/ compiled/ twin/
+  policy/ command-list/ totals/ content-version/ rule/ rule-version/ acceptance/ accepted/ fired/
+  correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/ fan-out/ relationship-types/
+  approvals open-approvals/ approval/ private-twin/ private-twins twin-number/ private-models/
+  collection/ collection-change/ collection-day/ former-terms/ former-fleet/`
   .trim()
   .split(/\s+/);
 export const TWIN_TREE_PREFIXES = [
@@ -49,6 +51,7 @@ export const TWIN_TREE_PREFIXES = [
   "command/",
   "telemetry/",
   "content/",
+  "private/",
 ];
 
 const twinRecord = record("twin", {
@@ -111,6 +114,30 @@ const content = record("content", {
   erasedThrough: int,
   erasure: nullable(origin),
 });
+const privateSeries = record("private series", {
+  number: int,
+  bindings: list((it): SeriesBinding => {
+    const [owner, readers, keep, from, to, begun, ended, closed, removed, erased, sold] =
+      tuple(11)(it);
+    return {
+      owner: str(owner),
+      readers: list(str)(readers),
+      keepDays: int(keep),
+      fromUs: int(from),
+      toUs: int(to),
+      begun: int(begun),
+      ended: int(ended),
+      closed: int(closed),
+      removed: list(tuple(2))(removed).map(([reader, height]) => [str(reader), int(height)]),
+      erased: int(erased),
+      sold: int(sold),
+    };
+  }),
+});
+
+export function presentReaders({ readers, removed, erased }: SeriesBinding): string[] {
+  return readers.filter((each) => !erased && !removed.some(([reader]) => reader === each));
+}
 
 /** Reads the record at the state key `twin/ID`, or throws DATA_DAMAGED. */
 export function decodeTwin(id: string, raw: Uint8Array): TwinRecord {
@@ -154,6 +181,8 @@ function leafOfKind(kind: Leaf["kind"], key: string, entries: CanonicalMap) {
       return { kind, ...nameAndNumber(rest), ...command(entries) };
     case "series":
       return { kind, name: rest, ...series(entries) };
+    case "private series":
+      return { kind, name: names.partition(rest, "/")[1], ...privateSeries(entries) };
     case "content": {
       const it = content(entries);
       return it.number < it.erasedThrough && !it.erasure ? undefined : { kind, path: rest, ...it };
@@ -178,6 +207,7 @@ export function checkLeafKey(key: Uint8Array): void {
     names.twinId(target);
   } else if (kind === "command") nameAndNumber(rest);
   else if (kind === "content") names.contentPath(rest);
+  else if (kind === "private series") names.path(/^telemetry\/(.*)/s.exec(rest)?.[1] ?? "");
   else names.path(rest);
 }
 

@@ -13,6 +13,7 @@ import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
 import type { ValueProof } from "../bundle.js";
 import type { CheckedClaim, Correction, ProvenTotals, Totals } from "../result.js";
+import { shownTotals } from "../series/result.js";
 import {
   anything,
   bytes,
@@ -29,10 +30,10 @@ import { keyText, origin } from "./records.js";
 
 const TOTALS = "totals/";
 const CORRECTIONS = "correction/";
-const HOUR_US = 3_600_000_000n;
+export const HOUR_US = 3_600_000_000n;
 const HOURS_NAMED_MAX = 10;
 
-const NO_SAMPLES = {
+export const NO_SAMPLES = {
   count: 0n,
   numbers: 0n,
   min: null,
@@ -78,11 +79,7 @@ export function totalsIn(values: readonly ValueProof[]): ProvenTotals | null {
         natural(one.correction.version, other.correction.version),
     )
     .map(({ correction }) => correction);
-  const periods = keyed.map((it) => ({
-    fromUs: it.fromUs,
-    toUs: it.toUs,
-    ...(it.value ? stored(it.value, periodRecord, "the record of a period's totals") : NO_SAMPLES),
-  }));
+  const periods = keyed.map(readTotals);
   const whole = { ...combined(periods), fromUs, toUs: last.toUs };
   const notDetailed = corrections.reduce(
     (left, it) => left - BigInt(it.changes.length),
@@ -112,7 +109,7 @@ function parseKey(text: string) {
 }
 
 /** Parses a month, a day or an hour, like `2026-12`, `2026-12-24` or `2026-12-24T18`. */
-function parsePeriod(name: string) {
+export function parsePeriod(name: string) {
   const parts = /^\d{4}-\d\d(-\d\d(T\d\d)?)?$/.test(name) ? name.split(/[-T]/).map(Number) : [];
   const startMs = ([year = 0, month = 1, day = 1, hour = 0]: number[]) =>
     Date.UTC(year, month - 1, day, hour);
@@ -122,6 +119,14 @@ function parsePeriod(name: string) {
   }
   const toMs = startMs(parts.map((part, i) => (i === parts.length - 1 ? part + 1 : part)));
   return { name, fromUs: BigInt(fromMs) * 1000n, toUs: BigInt(toMs) * 1000n };
+}
+
+/** Returns a period's totals, given its record or the absence of one. */
+export function readTotals(
+  it: Pick<Totals, "fromUs" | "toUs"> & Pick<ValueProof, "value">,
+): Totals {
+  const figures = it.value && stored(it.value, periodRecord, "the record of a period's totals");
+  return { fromUs: it.fromUs, toUs: it.toUs, ...(figures ?? NO_SAMPLES) };
 }
 
 function periodRecord(it: CanonicalValue | undefined) {
@@ -176,7 +181,9 @@ function decodeCorrection(raw: Uint8Array): Correction {
   return correction;
 }
 
-function combined(periods: readonly Totals[]): Omit<Totals, "fromUs" | "toUs"> {
+export function combined(
+  periods: readonly Omit<Totals, "fromUs" | "toUs">[],
+): Omit<Totals, "fromUs" | "toUs"> {
   const filled = periods.filter((each) => each.count || each.corrections);
   const [first] = filled;
   if (!first) return NO_SAMPLES;
@@ -219,7 +226,8 @@ export interface Sample {
  * NO_HOURLY_TOTALS.
  */
 export function checkSamples(claim: CheckedClaim, samples: readonly Sample[]): number {
-  const totals = claim.kind === "state" ? claim.totals : null;
+  const ofPrivate = claim.kind === "series" && claim.detail === "samples" && shownTotals(claim);
+  const totals = claim.kind === "state" ? claim.totals : ofPrivate;
   if (!totals || totals.periods.some((it) => it.count && it.toUs - it.fromUs > HOUR_US))
     fail("NO_HOURLY_TOTALS");
   const recorded = new Map(
@@ -246,18 +254,17 @@ export function checkSamples(claim: CheckedClaim, samples: readonly Sample[]): n
   return faults.length ? fail("SAMPLES_DIFFER", faults.join("; ")) : samples.length - within.length;
 }
 
-function chainSample(digest: Uint8Array, { timeUs, value }: Sample): Uint8Array {
-  // An integer counts as the float of the same value, if there is one.
+export function chainSample(digest: Uint8Array, { timeUs, value }: Sample): Uint8Array {
+  return domainHash("sample", digest, encode(timeUs).subarray(1), sampleBytes(value));
+}
+
+/** Encodes a value for a digest. An integer counts as the equal float, if there is one. */
+export function sampleBytes(value: CanonicalValue): Uint8Array {
   const isFloat =
     typeof value === "bigint" &&
     BigInt.asIntN(64, value) === value &&
     BigInt(Number(value)) === value;
-  return domainHash(
-    "sample",
-    digest,
-    encode(timeUs).subarray(1),
-    encode(isFloat ? Number(value) : value),
-  );
+  return encode(isFloat ? Number(value) : value);
 }
 
 function difference(

@@ -1,0 +1,28 @@
+"""Gets the proof of a private series from a holder's node."""
+
+from collections.abc import Awaitable, Callable
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.private_series.reading.answers import warn_of_gaps
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.proofs import Proof, Question
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.twins.private.collections import EVERY_MEMBER
+
+
+async def from_holders(
+    calls: HolderCalls, question: Question, attempt: Callable[[RemoteNode, float], Awaitable[Proof]]
+) -> Proof:
+    """Returns the own node's proof unless that misses bytes, and else the one that lacks least."""
+
+    async def ranked(node: RemoteNode, seconds: float) -> tuple[Proof, int]:
+        proof = await attempt(node, seconds)
+        gaps = [each for each in proof.series.gaps if each.is_makers_word] if proof.series else []
+        if calls.is_own(node) and all(each.kind is not GapKind.MISSING for each in gaps):
+            return proof, 0
+        return proof, sum(each.to_us - each.from_us for each in gaps)
+
+    proof = await calls.best([EVERY_MEMBER], ranked)
+    if question.warns and proof.series:
+        warn_of_gaps(proof.series.twin_id, proof.series.record.name, proof.series.gaps)
+    return proof

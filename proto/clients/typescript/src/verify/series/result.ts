@@ -1,0 +1,96 @@
+/**
+ * What a proof shows of a private series: docs/formats/segments.md, "Proofs".
+ *
+ * Then read `records.ts` (the ledger's), `leaves.ts` (leaves and excerpts), `days.ts` (a day's seal
+ * and segments), `tally.ts` (corrections and sums), `series.ts` and `false-seal.ts` (the claims).
+ */
+
+import type { CanonicalValue } from "../../core/canonical.js";
+import type { BlockHeader, ProvenTotals } from "../result.js";
+
+/** Only a proof without gaps has `totals`, so that no program takes a part for the whole. */
+export type CheckedSeries = SeriesFacts &
+  (
+    | { readonly complete: true; readonly totals: SeriesTotals }
+    | { readonly complete: false; readonly partialTotals: SeriesTotals }
+  );
+
+interface SeriesFacts {
+  readonly kind: "series";
+  readonly header: BlockHeader;
+  /** The twin. */
+  readonly id: string;
+  /** `totals`, `hours` or `samples`. */
+  readonly detail: string;
+  readonly gaps: readonly Gap[];
+  readonly seals: readonly SealWord[];
+  /** Who sent the samples that are not sealed. */
+  readonly authors: readonly string[];
+  /** How many of the counted samples are from before the series was private. */
+  readonly publicCount: bigint;
+  /** How many single samples and corrections the file holds, even refused ones. */
+  readonly disclosed: number;
+}
+
+/** Its periods are the hours that have or had a sample; none if the detail is `totals`. */
+export interface SeriesTotals extends ProvenTotals {
+  /** If the detail is `samples`: the private ones as corrected, in the order of hours. */
+  readonly samples: readonly PrivateSample[];
+}
+
+export interface PrivateSample {
+  readonly timeUs: bigint;
+  readonly value: CanonicalValue;
+  /** The position of its binding in the series' record. */
+  readonly binding: number;
+}
+
+/** A period in which the figures may lack samples, or be wrong. */
+export interface Gap {
+  readonly kind: "private" | "erased" | "expired" | "missing" | "refused" | "disputed" | "public";
+  readonly fromUs: bigint;
+  readonly toUs: bigint;
+  /** Who sent what is missing or refused, or who disputes; else empty. */
+  readonly author: string;
+  /** The error code of a refusal; else empty. */
+  readonly code: string;
+  /** Whether only the proof's maker says that this is the reason. */
+  readonly isMakersWord: boolean;
+}
+
+/** Whose word the seal of a day is, for one binding. */
+export interface SealWord {
+  /** Counted from 1970. */
+  readonly day: bigint;
+  readonly binding: number;
+  readonly number: bigint;
+  /** The members that vouch for it and still hold the binding. */
+  readonly vouchers: readonly string[];
+  /** Those who dispute a seal of the day, unless their member vouches for this one. */
+  readonly disputers: readonly string[];
+}
+
+export interface CheckedFalseSeal extends SealWord {
+  readonly kind: "false_seal";
+  readonly header: BlockHeader;
+  /** The twin. */
+  readonly id: string;
+  readonly series: string;
+  readonly collection: string;
+  readonly sealer: string;
+  readonly root: Uint8Array;
+  readonly fault:
+    | { readonly kind: "digest" | "day" }
+    /** With the numbers of samples and corrections in the seal and in its segments. */
+    | {
+        readonly kind: "hour";
+        readonly fromUs: bigint;
+        readonly sealed: number;
+        readonly sent: number;
+      };
+}
+
+/** Returns the totals of what a proof shows, whether or not that is all. */
+export function shownTotals(claim: CheckedSeries): SeriesTotals {
+  return claim.complete ? claim.totals : claim.partialTotals;
+}
