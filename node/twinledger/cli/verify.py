@@ -30,7 +30,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
-from twinledger.proofs import approvals, traces
+from twinledger.proofs import approvals, erasures, traces
 from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
@@ -50,6 +50,7 @@ _FAILURES: Final = {
     Code.PROOF_TRUNCATED: "The companies once signed this, but later restarted the ledger from an"
     " earlier point, without it.",
     Code.TRACE_INCOMPLETE: "The list is not complete: the file itself shows that one is missing.",
+    Code.ERASURE_UNCONFIRMED: "This file does not show that every holder destroyed the data.",
     Code.SAMPLES_DIFFER: "The proof is valid, but the file of samples does not agree with it.",
     Code.NO_HOURLY_TOTALS: "The proof is valid, but it cannot vouch for a file of samples.",
     Code.FILE_DIFFERS: "The proof is valid, but the file is not the one that it describes.",
@@ -208,6 +209,8 @@ def _check(inputs: Inputs) -> Proven:
         proven = traces.verify_trace(raw, chain_id, trusted)
     elif raw.startswith(approvals.FIRST_LINE):
         proven = approvals.verify_approval(raw, chain_id, trusted)
+    elif raw.startswith(erasures.FIRST_LINE):
+        proven = erasures.verify_erasure(raw, chain_id, trusted)
     else:
         if recovery is not None and chain_id is not None and trusted is None:
             check_head_not_truncated(raw, recovery, chain_id)
@@ -221,6 +224,8 @@ def _check(inputs: Inputs) -> Proven:
 def _decode(raw: bytes) -> object:
     if raw.startswith(approvals.FIRST_LINE):
         return approvals.decode_approval(raw)
+    if raw.startswith(erasures.FIRST_LINE):
+        return erasures.decode_erasure(raw)
     return traces.decode_trace(raw) if raw.startswith(traces.FIRST_LINE) else Bundle.decode(raw)
 
 

@@ -55,6 +55,7 @@ from twinledger.client.records.approvals import BindingChange as BindingChange
 from twinledger.client.records.chain import Block as Block
 from twinledger.client.records.chain import Growth as Growth
 from twinledger.client.records.chain import Head as Head
+from twinledger.client.records.chain import HeldSeries as HeldSeries
 from twinledger.client.records.chain import NodeRole as NodeRole
 from twinledger.client.records.chain import NodeStatus as NodeStatus
 from twinledger.client.records.chain import PeerStatus as PeerStatus
@@ -66,6 +67,8 @@ from twinledger.client.records.content import HolderStatus as HolderStatus
 from twinledger.client.records.content import OpenedContent as OpenedContent
 from twinledger.client.records.content import Phase as Phase
 from twinledger.client.records.content import Progress as Progress
+from twinledger.client.records.content import SeriesHolder as SeriesHolder
+from twinledger.client.records.content import SeriesStatus as SeriesStatus
 from twinledger.client.records.differences import Difference as Difference
 from twinledger.client.records.differences import DifferenceKind as DifferenceKind
 from twinledger.client.records.differences import TwinDiff as TwinDiff
@@ -111,6 +114,9 @@ from twinledger.exchange.questions import FileQuestion as FileQuestion
 from twinledger.inputs.findings import Finding as Finding
 from twinledger.inputs.findings import Weight as Weight
 from twinledger.ledger.canonical import Timestamp as Timestamp
+from twinledger.ledger.content.collection_statement import (
+    CollectionStatement as CollectionStatement,
+)
 from twinledger.ledger.content.reference import Reference as Reference
 from twinledger.ledger.content.statement import Statement as Statement
 from twinledger.ledger.errors import Code as Code

@@ -61,7 +61,7 @@ _PORTS_END: Final = 1 << 16
 _assigned: Final[set[int]] = set()
 """The ports that this process has assigned; they stay reserved while their node is down."""
 
-Settings: TypeAlias = Mapping[str, Mapping[str, bool | int | float | str]]
+Settings: TypeAlias = Mapping[str, Mapping[str, bool | int | float | str | list[str]]]
 """Sections and keys of node.toml in addition to [node] and [listen]."""
 
 
@@ -99,7 +99,10 @@ def create(
     write_new_file(genesis_path(path), genesis.raw)
     settings = {**(settings or {}), "transport": {"insecure": insecure}}
     for node in nodes:
-        _make_node(path, node, genesis.raw, settings)
+        own = dict(settings)
+        if protocol > STABLE_VERSION:  # otherwise a released node must be able to read the file
+            own["content"] = {"mirrors": [f"{node.member}/mirror"], **own.get("content", {})}
+        _make_node(path, node, genesis.raw, own)
     profile = Profile.of_genesis(genesis, insecure=insecure)
     # All nodes are equally near. If all clients start at the same one, each reads the writes of the
     # previous one.

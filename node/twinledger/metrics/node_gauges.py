@@ -5,7 +5,7 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from twinledger.client import Growth, NodeRole, NodeStatus
+from twinledger.client import Growth, HeldSeries, NodeRole, NodeStatus
 from twinledger.ledger.untrusted import from_node
 from twinledger.metrics.gauges import LABEL_LENGTH_MAX, gauge, labelled
 
@@ -18,6 +18,7 @@ def node_gauges(node: NodeStatus) -> Iterator[Metric]:
     yield from _of_machine(node)
     yield from _of_duties(node)
     yield from _of_peers(node)
+    yield from _of_series(node.private_series or HeldSeries())
     yield from growth_gauges("node", node.growth or Growth())
 
 
@@ -56,6 +57,19 @@ def _of_chain(node: NodeStatus) -> Iterator[Metric]:
         _seconds(node.block_time_us),
     )
     yield gauge("node_convicted_witnesses", "Witnesses that signed twice.", node.evidence_count)
+
+
+def _of_series(held: HeldSeries) -> Iterator[Metric]:
+    yield gauge("node_series_bytes", "The size of its private series.", held.stored_bytes)
+    yield gauge(
+        "node_series_missing_files", "Segments and seals that it lacks.", held.missing_files
+    )
+    yield gauge("node_series_overdue", "Days that still keep their segments.", held.overdue_days)
+    yield gauge(
+        "node_series_unconfirmed_erasures",
+        "Collections in which it or a mirror has an erasure left to do.",
+        held.unconfirmed_erasures,
+    )
 
 
 def _of_machine(node: NodeStatus) -> Iterator[Metric]:

@@ -336,8 +336,14 @@ class ListHeldResponse(google.protobuf.message.Message):
 
     PATHS_FIELD_NUMBER: builtins.int
     NEXT_AFTER_FIELD_NUMBER: builtins.int
+    SOLE_COLLECTIONS_FIELD_NUMBER: builtins.int
+    SHARED_COLLECTIONS_FIELD_NUMBER: builtins.int
     next_after: builtins.str
     """Where the next page begins; empty after the last."""
+    sole_collections: builtins.int
+    """On the first page: the number of collections of private series that only this member holds."""
+    shared_collections: builtins.int
+    """On the first page: the number of those that it holds with others."""
     @property
     def paths(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeldPath]:
         """The paths, ordered by TWIN/PATH."""
@@ -347,8 +353,10 @@ class ListHeldResponse(google.protobuf.message.Message):
         *,
         paths: collections.abc.Iterable[global___HeldPath] | None = ...,
         next_after: builtins.str = ...,
+        sole_collections: builtins.int = ...,
+        shared_collections: builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["next_after", b"next_after", "paths", b"paths"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["next_after", b"next_after", "paths", b"paths", "shared_collections", b"shared_collections", "sole_collections", b"sole_collections"]) -> None: ...
 
 global___ListHeldResponse = ListHeldResponse
 

@@ -7,12 +7,15 @@ import pytest
 
 from tests.integration.segments.holding import Ward
 from tests.support.cli.user import until
-from twinledger.client import Role, operations
+from twinledger.client import HolderState, Role, operations
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.clock import Clock
 from twinledger.node.segments import entries as entries_module
+from twinledger.proofs.erasures import decode_erasure, encode_erasure, verify_erasure
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.leaves import Omission
 from twinledger.testing import TestLedger
+from twinledger.v1.content_pb2 import HolderStatement
 
 
 @pytest.fixture(scope="module")
@@ -202,6 +205,51 @@ def test_a_seal_replaces_its_segments_only_on_the_word_of_a_named_mirror(ward, m
     ward.answer()
     ward.until_it_has("insurer", [60, 61, 62])
     assert len(ward.entries("insurer")) == 3
+
+
+def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offline(ward):
+    twin, content = ward.twins[1], ward.client.content
+    ward.write(10)
+    content.set(twin, {"name": "Ada"}, readers=["member:insurer"])
+    for mirror in ("kept", "gone"):
+        ward.read(ward.entries()[0], "insurer", mirror)
+    with refused(Code.ERASURE_UNCONFIRMED):
+        content.prove_erasure(twin, "name")
+    content.erase(twin, "name")
+    unshare(ward)
+    ward.until_it_has("insurer", [10, 12])
+    time_us = ward.run(ward.transport("insurer").confirm("kept"))
+    ward.run(ward.transport("insurer").confirm("kept", ward.ledger._nodes.height, time_us))
+    status = ward.client.content.holders(twin, "pulse")[0]
+    early = status.holders[1]
+    assert (early.state, early.statement.late_mirrors) == (HolderState.ASKED, 1)
+    assert "mirror retire gone" in " ".join(ward.node("insurer").warnings())
+    ward.run(ward.transport("insurer").confirm("gone", retired=True))
+    assert all(each.settled for each in content.holders(twin, wait=True))
+    proof, chain_id = content.prove_erasure(twin), ward.client.chain_id
+    text = " ".join(verify_erasure(proof.raw, chain_id).overview)
+    assert "also in its 1 mirror" in text
+    assert "STILL HELD" in text
+    bundles, signed = decode_erasure(proof.raw)
+    about = "insurer", status.collection
+    forged = HolderStatement(body=signed[about].body, signature=early.signed.signature)
+    for change in (
+        {about: early.signed},
+        {about: forged},
+        {about: signed["clinic", status.collection]},
+        {("insurer", "reported/name"): HolderStatement()},
+    ):
+        with refused(Code.ERASURE_UNCONFIRMED):
+            verify_erasure(encode_erasure(bundles, signed | change), chain_id)
+    kept = ward.run(ward.node("clinic").confirming._verified_kept(status.collection, "insurer"))
+    assert kept.destroyed
+
+
+def test_one_wrong_clock_lets_nothing_expire():
+    clock = Clock(machine_us=lambda: 9_000, timer_us=lambda: 0)
+    assert [clock.reached_us(nodes) for nodes in (1, 2, 3)] == [9_000, 0, 0]
+    clock._others = {"other": 100}
+    assert [clock.reached_us(nodes) for nodes in (2, 3, 4)] == [100, 100, 0]
 
 
 def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger):

@@ -1,6 +1,9 @@
 """`twinledger content`: who holds private properties and files, and who has destroyed them."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from pathlib import Path
 from typing import Final
 
 import click
@@ -10,6 +13,7 @@ from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
     print_json,
     print_sentence,
@@ -18,7 +22,19 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
-from twinledger.client import ContentStatus, HolderState, HolderStatus, Ledger
+from twinledger.cli.shell.proving import print_proof, save_proof
+from twinledger.client import (
+    CollectionStatement,
+    ContentStatus,
+    HolderState,
+    HolderStatus,
+    Ledger,
+    Proof,
+    SeriesHolder,
+    SeriesStatus,
+)
+
+Statuses = Sequence[ContentStatus | SeriesStatus]
 
 _STATES: Final = {
     HolderState.HOLDS: "holds it",
@@ -42,6 +58,7 @@ def content() -> None:
     example="""
 twinledger content status pump-7 --devnet D
 twinledger content status patient-3 vitals --wait --within 10m --devnet D
+twinledger content status patient-3 --wait --proof erased.proof --devnet D
 """
 )
 @twin_argument
@@ -61,60 +78,87 @@ twinledger content status patient-3 vitals --wait --within 10m --devnet D
     metavar="DURATION",
     help="How long --wait waits, such as 30s, 10m or 2h.",
 )
+@click.option(
+    "--proof",
+    "out",
+    type=FILE,
+    metavar="OUT",
+    help="Also save the confirmed deletions, as a file that `twinledger verify` checks.",
+)
 @connection_options
-def status(twin_id: str, name: str, wait: bool, seconds: int, connection: Connection) -> None:
+def status(
+    *, twin_id: str, name: str, wait: bool, seconds: int, out: Path | None, connection: Connection
+) -> None:
     """Asks each holder whether it has the content at or below NAME, or has destroyed it.
 
-    Each answer is signed by the holder's node, and the signatures are checked.
+    Each answer is signed by the holder's node, and the signatures are checked. For a private
+    series, it covers the holder's mirrors too.
     """
 
-    async def work(ledger: Ledger) -> list[ContentStatus]:
-        if not wait:
-            return await ledger.content.status(twin_id, name)
-        with spinner("Waiting for the holders"):
-            return await ledger.content.wait(twin_id, name, timeout_seconds=seconds)
+    async def work(ledger: Ledger) -> tuple[Statuses, Proof | None]:
+        with spinner("Waiting for the holders") if wait else nullcontext():
+            statuses = await ledger.content.holders(
+                twin_id, name, wait=wait, timeout_seconds=seconds if wait else None
+            )
+        proves = out is not None and not _owing(statuses)
+        return statuses, await ledger.content.prove_erasure(twin_id, name) if proves else None
 
-    statuses = connection.run_up_to_date(work)
+    statuses, proof = connection.run_up_to_date(work)
     settled = all(each.settled for each in statuses)
+    if out and proof:
+        save_proof(proof, out)
     if wants_json():
-        print_json({"twin": twin_id, "settled": settled, "contents": statuses})
+        contents = [each for each in statuses if isinstance(each, ContentStatus)]
+        more = {"series": statuses[len(contents) :], "file": proof and str(out)}
+        answer = {"twin": twin_id, "settled": settled, "contents": contents}
+        print_json(answer | {key: value for key, value in more.items() if value})
     elif not statuses:
         print_sentence(f"{twin_id} has no private properties or files that this identity may see.")
     else:
         _print_statuses(statuses)
+        if out and proof:
+            click.echo()
+            print_proof(proof, out, connection)
+        elif out:
+            click.echo(f"So {out} was not written.")
     # Waiting ends for a member that has left, but its silence is no confirmation.
-    if wait and (not settled or _owing(statuses)):
+    if (wait and not settled) or ((wait or out) and _owing(statuses)):
         raise click.exceptions.Exit(1)
 
 
-def _print_statuses(statuses: Sequence[ContentStatus]) -> None:
-    print_table(
-        ("NAME", "HOLDER", "SIGNED AT", "STATE"),
-        [
-            (
-                content_name(each.path),
-                holder.member,
-                time_text(holder.statement.time_us if holder.statement else None),
-                ", ".join(_state_texts(holder)),
-            )
-            for each in statuses
-            for holder in each.holders
-        ],
-    )
+def _print_statuses(statuses: Statuses) -> None:
+    """Prints a line for each name and holder. Of a series' collections, the least done counts."""
+    holders = defaultdict[tuple[str, str], list[HolderStatus | SeriesHolder]](list)
+    for each in statuses:
+        for holder in each.holders:
+            holders[each.path, holder.member].append(holder)
+    rows = []
+    for (path, member), answers in holders.items():
+        holder = min(answers, key=_progress)
+        signed_at = time_text(holder.statement.time_us if holder.statement else None)
+        rows.append((content_name(path), member, signed_at, ", ".join(_state_texts(holder))))
+    print_table(("NAME", "HOLDER", "SIGNED AT", "STATE"), rows)
     if owing := _owing(statuses):
         click.echo(f"\nA deletion is not confirmed by: {', '.join(owing)}.")
 
 
-def _owing(statuses: Sequence[ContentStatus]) -> list[str]:
+def _progress(holder: HolderStatus | SeriesHolder) -> tuple[bool, bool, bool]:
+    return not holder.owes_deletion, holder.settled, holder.state is HolderState.DESTROYED
+
+
+def _owing(statuses: Statuses) -> list[str]:
     holders = [holder for each in statuses for holder in each.holders]
     return sorted({each.member for each in holders if each.owes_deletion})
 
 
-def _state_texts(holder: HolderStatus) -> Iterator[str]:
+def _state_texts(holder: HolderStatus | SeriesHolder) -> Iterator[str]:
     yield _STATES[holder.state]
     if holder.owes_deletion and holder.state not in {HolderState.ASKED, HolderState.LEFT}:
         yield "has not confirmed an earlier deletion"
-    if holder.statement and holder.statement.problem:
+    if isinstance(holder.statement, CollectionStatement):
+        if holder.owes_deletion and holder.statement.late_mirrors:
+            yield f"waits for {holder.statement.late_mirrors} of its mirrors"
+    elif holder.statement and holder.statement.problem:
         yield f"reports {holder.statement.problem}"
     if holder.error and holder.state not in {HolderState.DESTROYED, HolderState.LEFT}:
         yield f"no answer ({holder.error.code})"

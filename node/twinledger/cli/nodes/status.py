@@ -14,8 +14,8 @@ from twinledger.cli.shell.connection import caller_options, find_caller, find_tr
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
-from twinledger.cli.shell.sizes import growth_fields
-from twinledger.client import NodeStatus
+from twinledger.cli.shell.sizes import growth_fields, size_text
+from twinledger.client import HeldSeries, NodeStatus
 from twinledger.client.internal.connection import endpoints_named, endpoints_of
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
@@ -131,6 +131,7 @@ def _print_status(reported: NodeStatus) -> None:
             ("clock", _clock_text(reported.clock_ahead_us)),
             ("disk free", f"{reported.disk_free_bytes >> 20} MiB"),
             *growth_fields(reported.growth),
+            *_series_fields(reported.private_series),
             ("uptime", f"{reported.uptime_us / 1e6:.0f} s"),
             ("version", reported.version),
             ("protocol", _protocol_text(reported)),
@@ -170,3 +171,7 @@ def _clock_text(ahead_us: int | None) -> str:
 
 def _milliseconds(time_us: int | None) -> str:
     return "-" if time_us is None else f"{time_us / 1e3:.1f} ms"
+
+
+def _series_fields(held: HeldSeries | None) -> list[tuple[str, str]]:
+    return [("private series", size_text(held.stored_bytes))] if held else []

@@ -67,7 +67,13 @@ from twinledger.client.records.approvals import (
 )
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
-from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
+from twinledger.client.records.content import (
+    ContentStatus,
+    HeldPath,
+    OpenedContent,
+    Progress,
+    SeriesStatus,
+)
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
@@ -1165,6 +1171,29 @@ class SyncContents:
         See `Contents.wait`.
         """
         return self._thread.run(self._async.wait(twin_id, name, timeout_seconds=timeout_seconds))
+
+    def holders(
+        self,
+        twin_id: TwinName,
+        name: PathName = "",
+        *,
+        wait: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[ContentStatus | SeriesStatus]:
+        """Returns what `status` or `wait` does, followed by the same for private series.
+
+        See `Contents.holders`.
+        """
+        return self._thread.run(
+            self._async.holders(twin_id, name, wait=wait, timeout_seconds=timeout_seconds)
+        )
+
+    def prove_erasure(self, twin_id: TwinName, name: PathName = "") -> Proof:
+        """Returns the holders' confirmations as a file that `twinledger verify` checks.
+
+        See `Contents.prove_erasure`.
+        """
+        return self._thread.run(self._async.prove_erasure(twin_id, name))
 
     def held_by(self, member: str) -> Iterator[HeldPath]:
         """Yields what a member holds, in all twins. For admins and auditors; it is not proven.

@@ -1,10 +1,10 @@
 """`ledger.content`: writes, reads, shares and erases private properties and files."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
@@ -17,9 +17,16 @@ from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
+from twinledger.client.proofs import Proof
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
+from twinledger.client.records.content import (
+    ContentStatus,
+    HeldPath,
+    OpenedContent,
+    Progress,
+    SeriesStatus,
+)
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
@@ -35,13 +42,16 @@ from twinledger.twins.content.rights import holders_of
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.content import fetching, selecting, staging
+    from twinledger.client.content import fetching, selecting, series_status, staging
     from twinledger.client.content import status as content_status
 else:
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")
     content_status = deferred("twinledger.client.content.status")
+    series_status = deferred("twinledger.client.content.series_status")
+
+_Status = TypeVar("_Status", bound=ContentStatus | SeriesStatus)
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
@@ -398,9 +408,50 @@ class Contents:
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
     ) -> list[ContentStatus]:
         """Returns the `status` once all of it is `settled`, or as it is when the time is up."""
-        patience, pause = Patience(self._session, timeout_seconds), _POLL_SECONDS_MIN
+        return await self._settled(lambda: self.status(twin_id, name), timeout_seconds)
+
+    async def holders(
+        self,
+        twin_id: TwinName,
+        name: PathName = "",
+        *,
+        wait: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[ContentStatus | SeriesStatus]:
+        """Returns what `status` or `wait` does, followed by the same for private series.
+
+        Raises:
+            LedgerError: CONTENT_NOT_FOUND if a name is given and there is nothing.
+        """
+        if wait:
+            return await self._settled(lambda: self.holders(twin_id, name), timeout_seconds)
+        twin = await self._twin(twin_id, timeout_seconds)
+        series, statuses = selecting.series_named(twin, name), list[ContentStatus | SeriesStatus]()
+        if not series or selecting.records_named(twin, name):
+            statuses += await self.status(twin_id, name, timeout_seconds=timeout_seconds)
+        if series:
+            state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
+            parts = self._session, self._reads, self._opener.holders, state.consortium
+            statuses += await series_status.SeriesInquiry(*parts, twin).run(series)
+        return statuses
+
+    async def prove_erasure(self, twin_id: TwinName, name: PathName = "") -> Proof:
+        """Returns the holders' confirmations as a file that `twinledger verify` checks.
+
+        It covers what was erased, unshared or has expired of private values, files and series.
+
+        Raises:
+            LedgerError: ERASURE_UNCONFIRMED while a holder owes one, or if none is due.
+        """
+        statuses = await self.holders(twin_id, name)
+        return await series_status.prove_erasure(self._session, twin_id, statuses)
+
+    async def _settled(
+        self, ask: Callable[[], Awaitable[list[_Status]]], seconds: float | None
+    ) -> list[_Status]:
+        patience, pause = Patience(self._session, seconds), _POLL_SECONDS_MIN
         while True:
-            statuses = await self.status(twin_id, name)
+            statuses = await ask()
             if not patience.remaining or all(each.settled for each in statuses):
                 return statuses
             await asyncio.sleep(min(pause, patience.remaining))

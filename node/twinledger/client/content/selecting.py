@@ -9,6 +9,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.bindings import PrivateSeries
 
 
 def records_named(twin: Twin, name: str) -> list[Content]:
@@ -18,6 +19,15 @@ def records_named(twin: Twin, name: str) -> list[Content]:
         return exact
     bare = [each for each in twin.contents if is_within(each.path.partition("/")[2], name)]
     return bare or exact
+
+
+def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
+    """Returns the private series at or below a name, which may begin with ``telemetry/``."""
+    return [
+        each
+        for each in twin.private_series
+        if not name or is_within(each.name, name) or is_within(f"telemetry/{each.name}", name)
+    ]
 
 
 def left_by_erasure(twin: Twin, name: str) -> list[Finding]:

@@ -17,6 +17,7 @@ from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.inputs.findings import Finding, Weight, findings
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import first_few
+from twinledger.v1.content_service_pb2 import ListHeldRequest
 
 _LISTING_SECONDS: Final = 30.0
 """How long a member's paths are listed: its own node could send pages without end."""
@@ -70,6 +71,13 @@ async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], l
             async for held in paths:
                 name = f"{held.path.removeprefix('reported/')} of {held.twin_id}"
                 (shared if held.other_holders else alone).append(name)
+            request = ListHeldRequest(member=member)
+            page = await session_of(ledger).read(
+                lambda node, seconds: node.content.ListHeld(request, timeout=seconds)
+            )
+            for names, count in ((alone, page.sole_collections), (shared, page.shared_collections)):
+                if count:
+                    names.insert(0, "some private series")
     except (LedgerError, TimeoutError) as error:
         reason = error.code if isinstance(error, LedgerError) else "it took too long"
         text = f"not all that {member} holds could be listed: {reason}."

@@ -208,6 +208,31 @@ class PeerStatus:
 
 
 @frozen
+class HeldSeries:
+    """The private series that a node holds.
+
+    Attributes:
+        collections: The number of their collections.
+        stored_bytes: The size of their segments and seals.
+        missing_files: The files that it should have, and could not fetch.
+        overdue_days: The days whose segments a seal should have replaced by now.
+        unconfirmed_erasures: The collections in which it or a mirror has an erasure left to do.
+    """
+
+    collections: int = 0
+    stored_bytes: int = 0
+    missing_files: int = 0
+    overdue_days: int = 0
+    unconfirmed_erasures: int = 0
+
+    @classmethod
+    def from_message(cls, message: operator_service_pb2.HeldSeries) -> "HeldSeries | None":
+        """Converts the protobuf message; None if it is empty."""
+        counts = {each.name: value for each, value in message.ListFields()}
+        return cls(**counts) if counts else None
+
+
+@frozen
 class Growth:
     """How fast the data of a node or a mirror grows. What is not known yet is None.
 
@@ -259,6 +284,7 @@ class NodeStatus:
         pending_protocol: A newer version that is agreed on, but has not begun.
         pending_protocol_height: The first block of that version.
         growth: How fast its data grows; None if it does not say.
+        private_series: The private series that it holds; None if there are none.
     """
 
     node_id: str
@@ -295,6 +321,7 @@ class NodeStatus:
     pending_protocol: int | None = None
     pending_protocol_height: int | None = None
     growth: Growth | None = None
+    private_series: HeldSeries | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -333,6 +360,7 @@ class NodeStatus:
             protocol=optional(message, "protocol"),
             pending_protocol=optional(message, "pending_protocol"),
             pending_protocol_height=optional(message, "pending_protocol_height"),
+            private_series=HeldSeries.from_message(message.private_series),
             growth=Growth.from_message(message.growth) if message.HasField("growth") else None,
         )
 

@@ -5,6 +5,7 @@ from enum import StrEnum
 from typing import Any
 
 from twinledger.client.wire import PropertyValue
+from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import LedgerError
@@ -133,8 +134,7 @@ class HolderStatus:
     @property
     def settled(self) -> bool:
         """Whether waiting would change nothing. A member that left may still owe a deletion."""
-        finished = self.state in (HolderState.HOLDS, HolderState.DESTROYED)
-        return self.state is HolderState.LEFT or (finished and not self.owes_deletion)
+        return _is_settled(self)
 
     def to_json(self) -> Any:
         """Returns its JSON form."""
@@ -161,3 +161,55 @@ class ContentStatus:
     def to_json(self) -> Any:
         """Returns its JSON form."""
         return record_to_json(self, path=self.path, settled=self.settled)
+
+
+@frozen
+class SeriesHolder:
+    """One member that holds or held a private series. Its fields are those of `HolderStatus`.
+
+    Its statement covers its mirrors too, and is about the whole collection.
+    """
+
+    member: str
+    state: HolderState
+    statement: CollectionStatement | None
+    signed: HolderStatement | None
+    error: LedgerError | None
+    owes_deletion: bool
+
+    @property
+    def settled(self) -> bool:
+        """Whether waiting would change nothing. A member that left may still owe a deletion."""
+        return _is_settled(self)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return record_to_json(self, error=_error_to_json(self.error))
+
+
+@frozen
+class SeriesStatus:
+    """The holders of a private series in one collection. Other readers mean another collection."""
+
+    series: str
+    collection: str
+    holders: tuple[SeriesHolder, ...]
+
+    @property
+    def path(self) -> str:
+        """``telemetry/SERIES``."""
+        return f"telemetry/{self.series}"
+
+    @property
+    def settled(self) -> bool:
+        """Whether every holder is settled."""
+        return all(each.settled for each in self.holders)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return record_to_json(self, path=self.path, settled=self.settled)
+
+
+def _is_settled(holder: HolderStatus | SeriesHolder) -> bool:
+    finished = holder.state in (HolderState.HOLDS, HolderState.DESTROYED)
+    return holder.state is HolderState.LEFT or (finished and not holder.owes_deletion)

@@ -98,6 +98,12 @@ HOLDERS: dict[Code, Entry] = {
         "Ask whoever kept a copy to set or attach it again.",
         LOST,
     ),
+    Code.ERASURE_UNCONFIRMED: Entry(
+        "The destruction of the private data is not confirmed",
+        f"Ask the holders to start their nodes and mirrors; {Step.CONTENT_STATUS} shows who owes a"
+        " confirmation.",
+        STATE,
+    ),
     Code.HOLDER_REFUSED: Entry(
         "Too few holders stored the private value or file, so nothing was changed",
         "Try again when they can take it, or accept a single copy for now with --copies 1.",

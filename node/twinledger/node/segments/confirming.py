@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import MessageSigner
@@ -55,9 +56,7 @@ class Confirming:
         if not done.covers(due):
             self._upkeep.erase(name)
         mirrors = {
-            f"{mirror} ({it.identity})": Erased(
-                it.height, first_kept_day(collection.keep_days, it.time_us)
-            )
+            f"{mirror} ({it.identity})": Erased(it.height, _first_held_day(collection, it.time_us))
             for mirror, it in (await holdings.run(_PARTY, self.mirrors.words)).items()
         }
         self.late[name] = [mirror for mirror, it in mirrors.items() if not it.covers(due)]
@@ -155,3 +154,9 @@ class Confirming:
             if kept := await self._kept(name, member):
                 return self._verify(kept, name, member)
         return None
+
+
+def _first_held_day(collection: Collection, time_us: int) -> int:
+    """Returns the first day with samples that had not expired at a time."""
+    first = first_kept_day(collection.keep_days, time_us)
+    return next((each for each in collection.days if each >= first), INT_MAX)

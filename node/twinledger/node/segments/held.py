@@ -37,6 +37,18 @@ class OpenFile(NamedTuple):
     is_original: bool
 
 
+class Replaced(NamedTuple):
+    """The seal for which a day's first segments were given up, and those that it lacks."""
+
+    root: bytes = b""
+    segments: int = 0
+    omitted: Sequence[int] = ()
+
+    def covers(self, entry: SegmentEntry) -> bool:
+        """Returns whether a segment was given up."""
+        return entry.number <= self.segments and entry.number not in self.omitted
+
+
 def file_id(day: DayId, source: Source) -> FileId:
     """Returns the file of a committed segment or seal."""
     author = source.sealer if isinstance(source, Seal) else source.origin.authors[0]
@@ -98,7 +110,9 @@ class HeldSegments:
             for each in self.usable_seals(state, its_id, record)
             if (copy := self.store.find(file_id(its_id, each)))
         }
-        trusted = [each for each in copies if self.trusts(state, each)]
+        trusted = [
+            it for it in copies if self.trusts(state, it) or it.root == self.replaced(its_id).root
+        ]
         best = next((each for each in trusted if self.is_whole(copies[each])), None)
         covered = best.segments if best else 0
         gap = min((it for it in self.unobtainable.get(its_id, ()) if it > covered), default=INT_MAX)
@@ -168,6 +182,14 @@ class HeldSegments:
         own = [it for it in (seal.sealer, *seal.confirmed) if member_of(it) == self.holdings.member]
         records = filter(None, (find_identity(state, each) for each in own))
         return any(each.role is Role.ADMIN or each.identity in self.mirrors for each in records)
+
+    def replaced(self, day: DayId) -> Replaced:
+        """Returns what this node has given up of a day. It trusts that seal for good."""
+        return Replaced(*self.store.note(f"{day.collection}/{day.day}/replaced") or ())
+
+    def note_replaced(self, day: DayId, replaced: Replaced) -> None:
+        """Durably notes that, before any segment is destroyed."""
+        self.store.write_note(f"{day.collection}/{day.day}/replaced", [*replaced])
 
     # Copies.
 

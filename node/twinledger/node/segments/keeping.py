@@ -96,7 +96,7 @@ class Segments:
         for mirror in sorted({it for late in self.confirming.late.values() for it in late}):
             yield (
                 f"The mirror {mirror} has not confirmed an erasure. Start it; or destroy its files,"
-                f" and run `twinledger content retire-mirror {mirror.split()[0]}`."
+                f" and run `twinledger mirror retire {mirror.split()[0]}`."
             )
         for member, used in sorted(store.usage().items()):
             with suppress(LedgerError):

@@ -10,7 +10,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US
-from twinledger.node.segments.held import HeldSegments, Source, file_id, holders
+from twinledger.node.segments.held import HeldSegments, Replaced, Source, file_id, holders
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.leaves import Omission
 from twinledger.storage.chain.reader import ChainReader
@@ -94,7 +94,7 @@ class Review:
     def _replacing(self, here: list[Seal]) -> tuple[Seal | None, set[int]]:
         """Returns the newest seal that replaces its segments, and those that it lacks."""
         held, day = self.held, self.day
-        root, _, omitted = held.store.note(_note(day)) or (b"", 0, [])
+        root, _, omitted = held.replaced(day)
         members = set(holders(self.state, held.require(self.state, day)))
         for seal in here:
             if seal.root == root:
@@ -108,7 +108,7 @@ class Review:
             with suppress_codes(Code.BAD_SEGMENT):
                 numbers = _missing_segments(held.open(*day, seal).file)
                 omitted = sorted(each for each in numbers if 0 < each <= seal.segments)
-                held.store.write_note(_note(day), [seal.root, seal.segments, omitted])
+                held.note_replaced(day, Replaced(seal.root, seal.segments, omitted))
                 return seal, set(omitted)
         return None, set()
 
@@ -157,16 +157,6 @@ class Review:
             self.obstacle = obstacle
         else:
             self.again_at_us.append(last_us + OVERDUE_US)
-
-
-def is_replaced(held: HeldSegments, day: DayId, entry: SegmentEntry) -> bool:
-    """Returns whether this node has given up a segment for a seal."""
-    _, segments, omitted = held.store.note(_note(day)) or (b"", 0, [])
-    return entry.number <= segments and entry.number not in omitted
-
-
-def _note(day: DayId) -> str:
-    return f"{day.collection}/{day.day}/replaced"
 
 
 def _missing_segments(seal: SegmentFile) -> set[int]:

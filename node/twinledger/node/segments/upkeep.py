@@ -26,7 +26,7 @@ from twinledger.node.content.retry_queue import RetryQueue, succeeds
 from twinledger.node.segments.entries import entries_in
 from twinledger.node.segments.exchange import Exchange
 from twinledger.node.segments.held import Source, file_id
-from twinledger.node.segments.reviewing import BACKDATING_US, Obstacle, Review, is_replaced
+from twinledger.node.segments.reviewing import BACKDATING_US, Obstacle, Review
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.segment_files import CopyLabel, DayId, FileId
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
@@ -94,7 +94,9 @@ class Upkeep:
         self.unerased = set[str]()
         self.missing: dict[DayId, int] = {}
         self.obstacles: dict[DayId, Obstacle] = {}
-        self.has_passed = self._holdings.chain.newest.get(TWIN_COUNT_KEY) is None
+        self._is_used = self._holdings.chain.newest.get(TWIN_COUNT_KEY) is not None
+        """Whether the ledger has any private series."""
+        self.has_passed = not self._is_used
 
     async def run(self) -> None:
         """Works until it is cancelled."""
@@ -121,6 +123,9 @@ class Upkeep:
     def executed(self, execution: Execution) -> None:
         """Notes what a block means for the collections that this node holds."""
         writes, days = execution.writes, dict[DayId, Day]()
+        self._is_used |= TWIN_COUNT_KEY in writes
+        if not self._is_used:
+            return
         for key in [key for key in writes if key.startswith((DAYS, CHANGES, COLLECTIONS))]:
             name, value = key.split(b"/")[1].decode(), writes[key] or b""
             if not self._holds(name):
@@ -289,7 +294,8 @@ class Upkeep:
             known = self._held.unobtainable.get(day, frozenset())
             if is_here == (source.number in known):
                 self._held.unobtainable[day] = known ^ {source.number}
-                self.review(day)
+                if is_here or day not in self.missing:  # or it is being retried anyway
+                    self.review(day)
         else:
             self.review(day)
         self._finish(day, source, has_more=is_here)
@@ -302,7 +308,7 @@ class Upkeep:
             height = self._list(day, state)
             if held.is_whole(held.store.find(file_id(day, source))):
                 return height, True
-            is_gone = not isinstance(source, Seal) and is_replaced(held, day, source)
+            is_gone = not isinstance(source, Seal) and held.replaced(day).covers(source)
             return height, False if is_gone else None
 
         height, is_here = await self._holdings.check(party, look)

@@ -28,6 +28,8 @@ from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.content.records import find_content
 from twinledger.twins.models import model_of
+from twinledger.twins.private import collections
+from twinledger.twins.private.collections import COLLECTIONS, is_holder
 from twinledger.twins.reading import load_twin
 from twinledger.twins.state_kinds import HELD
 from twinledger.twins.visibility import Visibility
@@ -206,6 +208,12 @@ def _held_page(state: ChainReader, member: str, after: str) -> pb.ListHeldRespon
         if content is not None and member in content.present_holders:
             others = [each for each in content.present_holders if each in other_members]
             page.paths.add(twin_id=twin_id, path=path, other_holders=others)
+    for _, raw in () if after else state.scan(COLLECTIONS):
+        collection = collections.Collection.decode(raw)
+        if collection.day_bits and is_holder(collection.readers, member):
+            is_shared = any(is_holder(collection.readers, each) for each in other_members)
+            page.shared_collections += is_shared
+            page.sole_collections += not is_shared
     return page
 
 

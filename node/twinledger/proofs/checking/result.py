@@ -34,6 +34,7 @@ class CheckedClaim:
         not_proven: What a reader might wrongly take to be proven.
         facts: The proven data for programs, in JSON's types only.
         series: The same as typed records, if the claim is of a private series.
+        summary: Plain sentences that replace those of the claim, if a file proves more than it.
     """
 
     header: BlockHeader
@@ -41,6 +42,7 @@ class CheckedClaim:
     not_proven: tuple[str, ...]
     facts: dict[str, Any]
     series: ProvenSeries | None = None
+    summary: tuple[str, ...] = ()
 
 
 @frozen
@@ -99,7 +101,9 @@ class Proven:
     @property
     def summary(self) -> tuple[str, ...]:
         """The claim in plain sentences: the main one, how many signed, then the others."""
-        main, *others = summaries.summarize(self.disclosed, self.claim.header, self.claim.facts)
+        main, *others = self.claim.summary or summaries.summarize(
+            self.disclosed, self.claim.header, self.claim.facts
+        )
         companies = plural(len(self.witness_set.seats), "company", "companies")
         signed = f"{len(self.signers)} of the {companies} signed this ledger state."
         if self.disclosed.kind == "case":

@@ -111,8 +111,8 @@ class _Change(NamedTuple):
 def overview(summary: Sequence[str], claim: Claim, facts: dict[str, Any]) -> tuple[str, ...]:
     """Returns half a page on a checked claim, given its summary and its facts."""
     sentences = [legible(each) for each in summary]
-    # A case's summary is written to be short, and none of it may be left out.
-    if claim.kind == "case" or _fits(sentences):
+    # The summary of a case or an erasure is written to be short, and none of it may be left out.
+    if claim.kind == "case" or "erasure" in facts or _fits(sentences):
         return tuple(summary)
     opening = [_shortened(sentences[0], _MAIN_MAX), sentences[1]]
     if not isinstance(claim, HistoryClaim | PartsClaim):

@@ -11,4 +11,6 @@ caller who may read an item and when it is destroyed.
 
 Read in this order: ``files`` (names and labels), ``item`` (one item's header and chunks), ``room``
 (quotas and free space), ``store`` (all items, and the holders' statements).
+The segments of private series are beside them: ``segment_files``, ``segment_store`` and
+``entry_lists``.
 """

@@ -137,6 +137,10 @@ class Copy:
         return b"".join(blocks)[skipped : skipped + end - start]
 
 
+def _private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
+
+
 class Draft:
     """A copy that is being written. One thread uses it at a time.
 
@@ -176,9 +180,8 @@ class Draft:
     def _flush(self, *, sync: bool) -> None:
         chunk, cipher = bytes(self._pending[:CHUNK_BYTES]), AESGCM(self._key)
         del self._pending[:CHUNK_BYTES]
-        with as_content_error("write a segment"), self.path.open("r+b") as file:
+        with as_content_error("write a segment"), open(self.path, "ab", opener=_private) as file:
             self._require_room(self.size, len(chunk))
-            file.seek(self._blocks * _STORED_BYTES)
             for start in range(0, len(chunk), _BLOCK_BYTES):
                 nonce, self._blocks = self._blocks.to_bytes(_NONCE_BYTES), self._blocks + 1
                 file.write(cipher.encrypt(nonce, chunk[start : start + _BLOCK_BYTES], None))

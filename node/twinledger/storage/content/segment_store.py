@@ -78,7 +78,6 @@ class SegmentStore:
             make_folder(path.parent)
             room = partial(self._require_room, label)
             room(label.size if label else 0, label.size if label else 0)
-            path.touch(0o600)
         return Draft(path, room)
 
     def keep(self, copy: Copy, permit: Callable[[], bool]) -> bool:
@@ -120,7 +119,7 @@ class SegmentStore:
         with self.locked(day):
             copy = self.named(day, name)
             for files in (self._files(day, name, 0), self._files(day, name, 1)):
-                if (copy is None or copy.path != files.complete) and paths.exists(files.key):
+                if copy.path != files.complete if copy else paths.exists(files.key):
                     self._destroy(day, files)
             return copy
 
