@@ -32,6 +32,7 @@ from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import consenting
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
@@ -115,6 +116,7 @@ class RuleRegistry:
         *,
         offer_to: Sequence[str] = (),
         accept: bool = False,
+        ignore_rules: bool = False,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AddedRule:
@@ -132,10 +134,12 @@ class RuleRegistry:
             LedgerError: as `check` and `Ledger.submit` do.
         """
         added, changes = await self._addition(rule, offer_to, accept, timeout_seconds)
-        if changes and dry_run:
-            await self._writer.simulate(changes, timeout_seconds)
-        elif changes:
-            return replace(added, receipt=await self._writer.commit_all(changes, timeout_seconds))
+        with consenting(ignore_rules=ignore_rules):
+            if changes and dry_run:
+                await self._writer.simulate(changes, timeout_seconds)
+            elif changes:
+                receipt = await self._writer.commit_all(changes, timeout_seconds)
+                return replace(added, receipt=receipt)
         return added
 
     async def _addition(
@@ -172,6 +176,7 @@ class RuleRegistry:
         version: str,
         *,
         authors: Sequence[Identity] = (),
+        ignore_rules: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
@@ -179,13 +184,15 @@ class RuleRegistry:
         It replaces any other version of that rule. The number is required, so that a version which
         was added meanwhile is never accepted unseen. Each of its `pitfalls`, such as a missing
         right, is first issued as a `LedgerWarning`. If the version that it replaces has parties,
-        `authors` lists all signers, this member's first; or use `Approvals.ask_for`.
+        `authors` lists all signers, this member's first; or use `Approvals.ask_for`. A version that
+        reads a private series, which it cannot see, needs `ignore_rules`.
 
         Raises:
             Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING or
                 TOO_MANY_ACCEPTED among others.
         """
-        return await self._writer.commit(acceptance(self, version), timeout_seconds, authors)
+        with consenting(ignore_rules=ignore_rules):
+            return await self._writer.commit(acceptance(self, version), timeout_seconds, authors)
 
     async def disable(
         self,

@@ -7,15 +7,16 @@ A rejected transaction stays in a block. To keep those few, the search for the c
 simulate each half. But a node may lie, so the ledger has the last word while `Screening` allows it.
 """
 
+import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Final
 
 from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, WritePlan
-from twinledger.client.internal.connection import redirected
+from twinledger.client.internal.connection import RETRYABLE, redirected
 from twinledger.client.internal.writing import (
     PER_BLOCK,
     SERIES,
@@ -27,8 +28,11 @@ from twinledger.client.internal.writing import (
     Load,
     Needs,
     NeedsReader,
+    Privacy,
+    PrivateCourier,
     Room,
     Run,
+    by_twin,
     check_not_ahead,
     checked_samples,
     commit,
@@ -42,10 +46,11 @@ from twinledger.client.internal.writing import (
 from twinledger.connectors.backlog import Backlog
 from twinledger.connectors.fitting import fitted, model_to_fit
 from twinledger.connectors.history import settled_height
+from twinledger.connectors.private_rows import PrivateRows
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
-from twinledger.connectors.store import Pending, Store
+from twinledger.connectors.store import OnDisk, Pending, Store
 from twinledger.connectors.turns import Group, Turns, by_subject
 from twinledger.inputs.fitting import Slot
 from twinledger.inputs.positions import check_positions
@@ -53,23 +58,19 @@ from twinledger.ledger.canonical import Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 
-_Result = TypeVar("_Result")
-
 LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""
 _LOGGED_MAX: Final = 1024
 _QUIET_SECONDS: Final = 60.0
 """How long a series must have been free of rejections for its problem to end."""
+_HELD: Final = "private readings"
+_HELD_SECONDS: Final = 0.5
+_DETAILED_MAX: Final = 64
+"""Of more refusals in one round only the codes are kept, since each text costs a synced write."""
+_QUOTING_VALUES: Final = (Code.BAD_VALUE, Code.NOT_FINITE, Code.SAMPLE_TOO_LARGE)
 _REJECTED: Final = "rejected readings"
 
 _logger = logging.getLogger(__name__)
-
-
-class OnDisk(Protocol):
-    """Runs a method of the store in the store's thread."""
-
-    def __call__(self, method: Callable[..., _Result], /, *arguments: Any) -> Awaitable[_Result]:
-        """Returns the method's result."""
 
 
 class Delivery(Courier):
@@ -86,9 +87,13 @@ class Delivery(Courier):
         one_by_one: bool,
         max_age_seconds: float,
         is_untyped: Callable[[Row], bool],
+        copies: int,
+        telling_marks: Callable[[], Mapping[str, bytes]],
     ) -> None:
         super().__init__(None)
         self._store = store
+        self._copies, self._telling_marks = copies, telling_marks
+        self._private: tuple[Ledger, PrivateRows] | None = None
         self._on_disk = on_disk
         self._problems = problems
         self._one_by_one = one_by_one
@@ -129,12 +134,21 @@ class Delivery(Courier):
             self._writer.planner.models.forget()
             self._problems.resolve(_REJECTED)
             self.end_pauses()
+            self._private = None
+        await self._private_rows().sweep(self._telling_marks)
         needs = await self._needs.read(self._writer) if self._backlog.may_exist else Needs()
         rows, is_backlog = await self._on_disk(self._backlog.next_rows, due_id, needs)
         self._is_backlog = is_backlog
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
+        rows, private = await self._private_rows().split(rows)
+        has_more = await self._send_public(ledger, rows, is_backlog=is_backlog)
+        for privacy, own in private.items():
+            await self._send_private(privacy, own)
+        return has_more
+
+    async def _send_public(self, ledger: Ledger, rows: list[Row], *, is_backlog: bool) -> bool:
         has_properties = any(row.kind == Kind.PROPERTY for row in rows)
         unless_late = has_properties and (await ledger.consortium()).protocol_in_force > 1
         if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
@@ -162,6 +176,69 @@ class Delivery(Courier):
         rows = await self._without_invalid(rows, limits, ledger.now_us)
         self._is_searching = group.is_doubtful
         await self._deliver(deque(_loads(rows, limits, self._one_by_one, unless_late=unless_late)))
+
+    def _private_rows(self) -> PrivateRows:
+        if self._private is None or self._private[0] is not self._ledger:
+            parts = self._store, self._on_disk, self._problems, self._copies
+            self._private = self._ledger, PrivateRows(self._writer, *parts)
+        return self._private[1]
+
+    async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
+        """Sends rows with the same readers. A refusal costs no block, so it pauses nothing."""
+        courier = self._private_rows().courier(privacy)
+        courier.left()
+        courier.refused.clear()
+        try:
+            await courier.public_among(by_twin({row[1:3] for row in rows}))
+        except LedgerError as error:
+            if error.code is not Code.PROTOCOL_TOO_OLD:
+                raise
+            await self._hold(rows, error)
+            return
+        rows = await self._fitted(await self._private_rows().without_gone(rows, courier.terms))
+        rows = await self._without_invalid(rows, self._writer.session.limits, self._ledger.now_us)
+        courier.runs = [*map(_run, by_subject(rows).values())]
+        await courier.check()
+        await self._send_parcels(courier)
+        refused: dict[object, tuple[list[Row], LedgerError]] = {}
+        for run, reason in courier.refused:
+            if reason.code is not Code.SERIES_ERASED:  # the next round destroys those
+                kept = reason if len(refused) < _DETAILED_MAX else LedgerError(reason.code)
+                refused.setdefault((kept.code, kept.detail), ([], kept))[0].extend(run.sources)
+        for own, reason in refused.values():
+            await self._set_aside(own, reason)
+
+    async def _send_parcels(self, courier: PrivateCourier) -> None:
+        """A collection whose holders cannot store a segment waits, and the others go on."""
+        while courier.runs or courier.parcels:
+            try:
+                await courier.deliver(self._commit_segment)
+            except LedgerError as error:
+                pending = await self._on_disk(self._store.pending)
+                if pending or courier.runs:
+                    raise
+                await self._hold([row for it in courier.put_off() for row in it.sources], error)
+
+    async def _commit_segment(
+        self, runs: Sequence[Run], plan: WritePlan, lifetimes: Iterator[float]
+    ) -> None:
+        self._rows = [row for run in runs for row in run.sources]
+        await self._settle(commit(self._writer, plan, self, self._submit, None, lifetimes))
+        for subject in (_HELD, *(run.sources[0].subject for run in runs)):
+            self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
+
+    async def _hold(self, rows: Sequence[Row], error: LedgerError) -> None:
+        self._turns.hold(by_subject(rows))
+        is_outage = error.code in RETRYABLE
+        self._problems.report(
+            _HELD, LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error
+        )
+        await asyncio.sleep(_HELD_SECONDS)  # a flush ends every pause
+
+    async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
+        if rejection.code is Code.SERIES_IS_PRIVATE:  # the next round finds which
+            raise LedgerError(Code.READINGS_DELAYED, "a series has just become private")
+        return await super()._after_rejection(load, rejection)
 
     async def _screen(self, load: Load) -> Load:
         """Sets aside values that may be private, and discards late ones.
@@ -270,6 +347,8 @@ class Delivery(Courier):
                 )
 
     async def _set_aside(self, rows: Sequence[Row], error: LedgerError) -> None:
+        if error.code in _QUOTING_VALUES and any(map(self._store.private.privacy_of, rows)):
+            error = LedgerError(error.code)
         discarded = self._store.status.discarded
         await self._on_disk(self._store.reject, rows, error)
         for subject, of_subject in by_subject(rows).items():

@@ -1,12 +1,18 @@
 """Settles an outbox's transaction. If the nodes have forgotten it, a twin's history decides.
 
-That history is proven to be complete.
+That history is proven to be complete. A segment is in no history, so its day's list decides.
 """
 
 from contextlib import aclosing
 
 from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, TwinUpdate, Wait
-from twinledger.client.internal.writing import receipt_of, settle, writer_of
+from twinledger.client.internal.writing import (
+    is_committed,
+    read_body,
+    receipt_of,
+    settle,
+    writer_of,
+)
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
@@ -54,6 +60,13 @@ async def _look_up(ledger: Ledger, pending: Pending) -> int | None:
     if (height := await _height_after_expiry(ledger, pending)) is None:
         return None
     label = f"transaction {pending.transaction.id.hex()}"
+    if (first := read_body(pending.transaction).operations[0]).HasField("commit_segment"):
+        with suppress_codes(Code.NOT_A_READER, Code.SERIES_ERASED, Code.CONTENT_UNAVAILABLE):
+            segment = first.commit_segment, pending.transaction.id, pending.height
+            if await is_committed(writer_of(ledger), *segment):
+                return height
+            raise Expired(label)
+        raise LedgerError(Code.READING_UNCERTAIN, label)
     for twin_id in dict.fromkeys(row.twin for row in pending.rows):
         with suppress_codes(*_UNREADABLE):
             if await _is_in_history(ledger, twin_id, pending, height):

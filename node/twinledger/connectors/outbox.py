@@ -16,12 +16,13 @@ from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
-from twinledger.client.internal.writing import consenting, from_message, to_message
+from twinledger.client.internal.writing import Keep, Privacy, consenting, from_message, to_message
 from twinledger.connectors.delivery import LEDGER, Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
-from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row
+from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row, privacy_of
 from twinledger.connectors.store import Status, Store, request_retry
 from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 
 _Result = TypeVar("_Result")
@@ -48,6 +49,7 @@ class _Put(NamedTuple):
     rows: list[Row]
     marks: dict[str, bytes | None]
     stored: "asyncio.Future[None]"
+    readers: list[Privacy | None]
 
 
 class Outbox:
@@ -72,6 +74,10 @@ class Outbox:
         max_age_seconds: float = 1.0,
         one_by_one: bool = False,
         public: bool = False,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: int = 0,
+        ignore_rules: bool = False,
         on_problem: Callable[[Problem], object] = log_problem,
     ) -> None:
         """Prepares an outbox; entering it opens the file.
@@ -89,11 +95,20 @@ class Outbox:
                 the first edition see them all. That is much slower.
             public: Record a series even if it has the name of a private property. Otherwise its
                 readings are set aside.
+            readers: Make the series private, as in `Twins.record`. It then takes no properties. A
+                reading that was put as private stays so, however the file is opened later.
+            keep: As in `Twins.record`.
+            copies: As in `Twins.record`.
+            ignore_rules: As in `Twins.record`.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
         """
         if not (max_bytes > 0 and max_age_seconds >= 0):
             detail = "max_bytes must be positive, and max_age_seconds must not be negative"
             raise LedgerError(Code.BAD_REQUEST, detail)
+        if copies not in range(READERS_MAX + 1):
+            raise LedgerError(Code.BAD_REQUEST, f"copies is at most {READERS_MAX}")
+        self._privacy = privacy if (privacy := Privacy.of(readers, keep)).is_asked else None
+        self._copies, self._ignores_rules = copies, ignore_rules
         self.problems: Problems = Problems(on_problem)
         self._path, self._profile, self._identity = Path(path), profile, identity
         self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
@@ -114,6 +129,15 @@ class Outbox:
     def _is_untyped(self, _row: Row, /) -> bool:
         """Returns whether the values of a row's subject were read from text that states no type."""
         return False
+
+    def _telling_marks(self) -> Mapping[str, bytes]:
+        """Returns the marks that an erasure deletes, since they could tell a reading's value."""
+        return {}
+
+    @property
+    def has_private_series(self) -> bool:
+        """Whether some of its readings are private. A connector then logs no values."""
+        return bool(self._privacy or (self._stack and self._store.private.series))
 
     async def __aenter__(self) -> Self:
         """Opens the file and starts sending.
@@ -152,9 +176,11 @@ class Outbox:
                 self._one_by_one,
                 self._max_age_seconds,
                 self._is_untyped,
+                self._copies,
+                self._telling_marks,
             )
             self._stopped = None
-            with consenting(self._is_public):
+            with consenting(self._is_public, ignore_rules=self._ignores_rules):
                 tasks = [asyncio.create_task(it()) for it in (self._write, self._send, self._note)]
             for task in tasks:
                 task.add_done_callback(self._stop)
@@ -191,8 +217,10 @@ class Outbox:
         new = sum(value is not None and key not in self._marks for key, value in encoded.items())
         if new and len(self._marks) + new > MARKS_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"an outbox keeps at most {MARKS_MAX:,} marks")
+        items = [*readings]
+        readers = [privacy_of(each, self._privacy) for each in items]
         stored = asyncio.get_running_loop().create_future()
-        self._puts.append(_Put([each.row() for each in readings], encoded, stored))
+        self._puts.append(_Put([each.row() for each in items], encoded, stored, readers))
         self._wake_writer.set()
         await stored
 
@@ -274,8 +302,10 @@ class Outbox:
 
     async def _store_puts(self, puts: list[_Put]) -> None:
         marks = {key: value for each in puts for key, value in each.marks.items()}
+        rows = [row for each in puts for row in each.rows]
+        readers = [it for each in puts for it in each.readers]
         try:
-            await self._on_disk(self._store.add, [row for each in puts for row in each.rows], marks)
+            await self._on_disk(self._store.add, rows, marks, readers)
         except LedgerError as error:
             await self._pause_after(error)
             return

@@ -1,14 +1,16 @@
 """The things that a connector puts into an outbox, and the rows in which they wait."""
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import Time
 from twinledger.client import Value, operations
-from twinledger.client.internal.writing import from_message, sample_of, to_message
+from twinledger.client.internal.writing import Keep, Privacy, from_message, sample_of, to_message
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -100,6 +102,8 @@ class Reading:
         kind: SAMPLE or PROPERTY.
         unit: The value's unit, as DTDL names it or as a symbol. When it is sent, it is converted to
             the unit of the twin's model, or else rejected. That needs the right to read the twin.
+        readers: Makes a sample's series private, as in `Twins.record`. Default: the outbox's.
+        keep: How long it is kept then.
 
     Raises:
         LedgerError: no ledger accepts its names, its time or its value, such as a NaN.
@@ -111,8 +115,11 @@ class Reading:
     value: Value
     kind: Kind = Kind.SAMPLE
     unit: str = ""
+    readers: Sequence[str] | None = None
+    keep: Keep | None = None
 
     def __post_init__(self) -> None:
+        privacy_of(self)
         if len(self.unit) > _UNIT_LENGTH_MAX or not self.unit.isprintable():
             raise LedgerError(Code.BAD_REQUEST, f"{excerpt(self.unit)} is not a unit")
         self.row()
@@ -154,6 +161,25 @@ class Answer:
         """Returns it as it is stored."""
         value = from_message(to_message([self.result, self.error]))
         return _row(Kind.ANSWER, self.twin, self.name, self.number, value)
+
+
+_privacy: Final = lru_cache(1024)(Privacy.of)
+
+
+def privacy_of(item: Reading | Answer, usual: Privacy | None = None) -> Privacy | None:
+    """Returns the readers of an item, if it has any; raises BAD_REQUEST for a property then."""
+    if isinstance(item, Answer):
+        return None
+    if item.readers is not None or item.keep is not None:
+        own = _privacy(tuple(item.readers or ()), item.keep)
+        readers = usual.readers if usual and item.readers is None else own.readers
+        usual = Privacy(readers, usual.keep_days if usual and item.keep is None else own.keep_days)
+    if usual and item.kind != Kind.SAMPLE:
+        detail = (
+            f"readers are for samples; every member would see the property {excerpt(item.name)}"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return usual
 
 
 def _row(kind: Kind, twin: str, name: str, time_us: int, value: object, unit: str = "") -> Row:

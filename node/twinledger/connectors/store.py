@@ -8,14 +8,22 @@ transaction, or in none that can take effect.
 import json
 import os
 import sqlite3
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 from urllib.parse import quote
 
 from twinledger.client import PropertyValue, SignedTransaction
+from twinledger.client.internal.writing import Privacy
+from twinledger.connectors.private_table import (
+    IS_GONE,
+    MIGRATION,
+    STAYS_PRIVATE,
+    PrivateTable,
+    Series,
+)
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
 from twinledger.files import durable, platform
@@ -24,6 +32,8 @@ from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
+_Result = TypeVar("_Result")
+
 SEEN_MAX: Final = 500_000
 """How many of the latest readings are remembered, to recognise their repeats."""
 REJECTED_MAX: Final = 100_000
@@ -31,7 +41,7 @@ REJECTED_BYTES_MAX: Final = 64 * 2**20
 """The most that is kept of rejected readings. The oldest are discarded, and counted; first those
 without a twin, since a publisher can invent any number of them."""
 _DETAIL_LENGTH_MAX: Final = 300
-FORMAT: Final = Format[sqlite3.Connection](oldest=1)
+FORMAT: Final = Format[sqlite3.Connection](oldest=1, migrations=(MIGRATION,))
 """Add a migration with every change of the tables. It must not commit, as `executescript` does."""
 _APPLICATION_ID: Final = int.from_bytes(b"TLO0")
 """A file's application id is this plus its version: release 1.0.0 looks at nothing else."""
@@ -64,6 +74,7 @@ CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
 """
 _AMONG: Final = "IN (SELECT value FROM json_each(?))"
 _ID_MAX: Final = 2**63 - 1
+_SERIES_KEPT: Final = 10_000
 _RETRY_REJECTED: Final = 1
 _RETRY_UNCERTAIN: Final = 2
 
@@ -84,8 +95,8 @@ class Status:
         recorded: Readings on the ledger.
         repeats: Readings that were dropped because the outbox had had them.
         rejected: Readings that are set aside, and can be retried.
-        discarded: Readings that are gone: the table of rejected ones was full, or a property has a
-            newer value.
+        discarded: Readings that are gone: the table of rejected ones was full, a property has a
+            newer value, or a private series was erased or has expired.
         problems: The open problems.
     """
 
@@ -121,6 +132,13 @@ class Rejection:
     time_us: int
     value: PropertyValue
     error: LedgerError
+
+
+class OnDisk(Protocol):
+    """Runs a method of the store in the store's thread."""
+
+    def __call__(self, method: Callable[..., _Result], /, *arguments: Any) -> Awaitable[_Result]:
+        """Returns the method's result."""
 
 
 class Pending(NamedTuple):
@@ -192,6 +210,7 @@ class Store:
 
     Attributes:
         status: The counts after the latest step. Any thread may read it.
+        private: Its private series.
     """
 
     def __init__(
@@ -215,6 +234,8 @@ class Store:
             if platform.is_windows():
                 _protect_log(path.resolve())
             self._database = stack.enter_context(closing(_connect(path)))
+            self.private: PrivateTable = PrivateTable(self._database)
+            self._is_migrated, self._series_max = False, _SERIES_KEPT
             self._prepare(chain_id, identity, inherit_from)
             with self._step() as execute:
                 execute(
@@ -230,7 +251,7 @@ class Store:
             execute("PRAGMA journal_mode = WAL")
             self._database.executescript(_SCHEMA)
             execute("INSERT INTO state (chain_id, identity) VALUES (?, ?)", (chain_id, identity))
-            _write_version(self._database, FORMAT.version)
+            _write_version(self._database, FORMAT.oldest)
             execute("COMMIT")
         version = _read_version(self._database, self._path)
         execute("PRAGMA cache_size = -32000")  # in KiB: the index of `seen` is read at random
@@ -238,7 +259,17 @@ class Store:
         if its_chain_id != chain_id or its_identity not in (identity, inherit_from):
             owner = f"{printable(its_identity)} on chain {its_chain_id.hex()}"
             raise LedgerError(Code.OUTBOX_FOREIGN, f"{self._path} is that of {owner}")
-        FORMAT.migrate(f"the outbox {self._path}", version, self._migration)
+        if version > FORMAT.oldest or not FORMAT.is_usable(version):
+            self._migrate()
+
+    def _migrate(self) -> None:
+        """Is put off while it can be, so that an earlier release can still open the file."""
+        if not self._is_migrated:
+            with _typed_errors(self._path):
+                version = _read_version(self._database, self._path)
+                FORMAT.migrate(f"the outbox {self._path}", version, self._migration)
+                self.private.load()
+            self._is_migrated = True
 
     @contextmanager
     def _migration(self, version: int) -> Iterator[sqlite3.Connection]:
@@ -251,9 +282,14 @@ class Store:
     def _step(self) -> Iterator[Any]:
         with _typed_errors(self._path):
             self._database.execute("BEGIN IMMEDIATE")
-            with self._database:
-                yield self._database.execute
-                status = _status(self._database)
+            try:
+                with self._database:
+                    yield self._database.execute
+                    status = _status(self._database)
+            except BaseException:
+                if self._is_migrated:
+                    self.private.load()
+                raise
             self.status: Status = status
 
     def _count(self, **amounts: int) -> None:
@@ -265,16 +301,22 @@ class Store:
         with _typed_errors(self._path):
             return dict(self._database.execute("SELECT key, value FROM marks"))
 
-    def add(self, rows: Sequence[Row], marks: Mapping[str, bytes | None]) -> None:
-        """Queues the rows that are no repeats, and sets or deletes marks."""
+    def add(
+        self,
+        rows: Sequence[Row],
+        marks: Mapping[str, bytes | None],
+        readers: Sequence[Privacy | None] = (),
+    ) -> None:
+        """Queues the rows that are no repeats, each with its `readers`; sets or deletes marks."""
+        if any(readers):
+            self._migrate()
         with self._step() as execute:
             remember = "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
-            new = [
-                (*row[:5], row.unit, row.size)
-                for row in rows
-                if execute(remember, (row.digest,)).rowcount
-            ]
+            kept = [at for at, row in enumerate(rows) if execute(remember, (row.digest,)).rowcount]
+            new = [(*row[:5], row.unit, row.size) for row in map(rows.__getitem__, kept)]
             self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", new)
+            if self._is_migrated:
+                self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
             execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
             size, count = sum(each[-1] for each in new), len(new)
             self._count(
@@ -285,6 +327,76 @@ class Store:
                     execute("DELETE FROM marks WHERE key = ?", (key,))
                 else:
                     execute("INSERT OR REPLACE INTO marks VALUES (?, ?)", (key, value))
+
+    def _note_readers(self, newest: Sequence[tuple[Row, Privacy | None]]) -> None:
+        known, first, private = self.private.series, [], []
+        for after_id, (row, privacy) in enumerate(newest, self.last_id() - len(newest)):
+            if row.kind == Kind.SAMPLE and (privacy or row[1:3] in known):
+                first += [] if row[1:3] in known else [row[1:3]]
+                self.private.note(row[1:3], privacy or STAYS_PRIVATE, after_id)
+                private.append(row)
+        self.private.note_seen(private)
+        self._note_earlier(first)
+
+    def _note_earlier(self, series: Collection[Series]) -> None:
+        """Lets an erasure find the digests of rows that were stored before they were private."""
+        subjects = json.dumps([Row(Kind.SAMPLE, *each, 0, b"").subject for each in series])
+        for table in ("queue", "rejected") if series else ():
+            query = f"SELECT {_ROW} FROM {table} WHERE {_SUBJECT} {_AMONG}"
+            self.private.note_seen(map(Row._make, self._database.execute(query, (subjects,))))
+
+    def make_private(self, series: Collection[Series]) -> None:
+        """Notes that the ledger has these series as private."""
+        self._migrate()
+        with self._step():
+            for each in (it for it in series if it not in self.private.series):
+                self.private.note(each, STAYS_PRIVATE, 0)
+            self._note_earlier(series)
+
+    def private_series(self) -> list[Series]:
+        """Returns the private series of which the file may have a reading or a digest."""
+        if len(self.private.series) > self._series_max:
+            with self._step():
+                self.private.prune()
+            self._series_max = _SERIES_KEPT + 2 * len(self.private.series)
+        return [*self.private.series]
+
+    def rejected_series(self) -> list[Series]:
+        """Returns the series that have rows set aside."""
+        query = "SELECT DISTINCT twin, name FROM rejected WHERE kind = 'sample'"
+        with _typed_errors(self._path):
+            return self._database.execute(query).fetchall()
+
+    def destroy(self, rows: Sequence[Row]) -> None:
+        """Discards private rows with their digests, and overwrites them."""
+        with self._step():
+            self._dequeue(rows)
+            self._count(discarded=len(rows))
+            digests = [(row.digest,) for row in rows]
+            self._database.executemany("DELETE FROM seen WHERE digest = ?", digests)
+        self._empty_log()
+
+    def erase(self, gone: Mapping[Series, Iterable[range]], marks: Mapping[str, bytes]) -> int:
+        """Leaves no trace of some periods and marks in the files; returns the number of rows."""
+        with self._step() as execute:
+            self.private.choose(gone)
+            totals = f"SELECT count(*), coalesce(sum(size), 0) FROM queue WHERE {IS_GONE}"
+            waiting, size = execute(totals).fetchone()
+            execute(f"DELETE FROM queue WHERE {IS_GONE}")
+            count: int = waiting + self._unreject(IS_GONE)[0]
+            self._count(waiting=-waiting, waiting_bytes=-size, discarded=count)
+            self._database.executemany(
+                "DELETE FROM marks WHERE key = ? AND value = ?", marks.items()
+            )
+        with _typed_errors(self._path):  # a page that was split may still hold a row's old copy
+            self._database.execute("VACUUM")
+        self._empty_log()
+        return count
+
+    def _empty_log(self) -> None:
+        with _typed_errors(self._path):
+            if self._database.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]:
+                raise LedgerError(Code.OUTBOX_UNWRITABLE, f"{self._path}: another program reads it")
 
     def oldest(
         self, count_max: int, bytes_max: int, without: Collection[str], last_id: int = _ID_MAX
@@ -432,6 +544,7 @@ class Store:
             execute(f"INSERT INTO queue ({columns}) SELECT {columns} FROM rejected WHERE {chosen}")
             count, size = self._unreject(chosen)
             self._count(waiting=count, waiting_bytes=size)
+            self.private.use_latest()
             execute("UPDATE state SET retry = 0")
         return True
 

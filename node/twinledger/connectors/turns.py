@@ -22,6 +22,7 @@ _TRANSACTIONS_MAX: Final = 16
 """The most rows of one subject in a round, where each may need a transaction of its own."""
 _PAUSE_SECONDS_MIN: Final = 2.0
 _PAUSE_SECONDS_MAX: Final = 300.0
+_HELD_SECONDS_MAX: Final = 30.0
 SUBJECTS_MAX: Final = 100_000
 
 
@@ -125,9 +126,14 @@ class Turns:
             self._pause(row.subject)
         self.rejected.add(row.subject)
 
-    def _pause(self, subject: str) -> None:
+    def hold(self, subjects: Iterable[str]) -> None:
+        """Pauses subjects that cannot be sent now, through no fault of theirs."""
+        for subject in subjects:
+            self._pause(subject, _HELD_SECONDS_MAX)
+
+    def _pause(self, subject: str, seconds_max: float = _PAUSE_SECONDS_MAX) -> None:
         previous = self._pauses.pop(subject, _Pause(0, 0)).seconds
-        seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
+        seconds = min(max(2 * previous, _PAUSE_SECONDS_MIN), seconds_max)
         self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
         if len(self._pauses) > SUBJECTS_MAX:
             del self._pauses[next(iter(self._pauses))]

@@ -47,6 +47,11 @@ class SegmentServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
                 _registered_method=True)
+        self.FindSegment = channel.unary_unary(
+                '/twinledger.v1.SegmentService/FindSegment',
+                request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindSegmentRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindSegmentResponse.FromString,
+                _registered_method=True)
         self.StageSegment = channel.stream_stream(
                 '/twinledger.v1.SegmentService/StageSegment',
                 request_serializer=twinledger_dot_v1_dot_segment__service__pb2.StageSegmentRequest.SerializeToString,
@@ -98,6 +103,13 @@ class SegmentServiceServicer(object):
 
     def FindBlindRules(self, request, context):
         """The rules that would read a private series after some operations.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindSegment(self, request, context):
+        """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -166,6 +178,11 @@ def add_SegmentServiceServicer_to_server(servicer, server):
                     servicer.FindBlindRules,
                     request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.SerializeToString,
+            ),
+            'FindSegment': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindSegment,
+                    request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindSegmentRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindSegmentResponse.SerializeToString,
             ),
             'StageSegment': grpc.stream_stream_rpc_method_handler(
                     servicer.StageSegment,
@@ -259,6 +276,33 @@ class SegmentService(object):
             '/twinledger.v1.SegmentService/FindBlindRules',
             twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
             twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindSegment(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/FindSegment',
+            twinledger_dot_v1_dot_write__terms__pb2.FindSegmentRequest.SerializeToString,
+            twinledger_dot_v1_dot_write__terms__pb2.FindSegmentResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -36,6 +36,12 @@ class SegmentServiceStub:
     ]
     """The rules that would read a private series after some operations."""
 
+    FindSegment: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindSegmentRequest,
+        twinledger.v1.write_terms_pb2.FindSegmentResponse,
+    ]
+    """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
+
     StageSegment: grpc.StreamStreamMultiCallable[
         twinledger.v1.segment_service_pb2.StageSegmentRequest,
         twinledger.v1.segment_service_pb2.StageSegmentResponse,
@@ -98,6 +104,12 @@ class SegmentServiceAsyncStub:
         twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
     ]
     """The rules that would read a private series after some operations."""
+
+    FindSegment: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindSegmentRequest,
+        twinledger.v1.write_terms_pb2.FindSegmentResponse,
+    ]
+    """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
 
     StageSegment: grpc.aio.StreamStreamMultiCallable[
         twinledger.v1.segment_service_pb2.StageSegmentRequest,
@@ -165,6 +177,14 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.write_terms_pb2.FindBlindRulesResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindBlindRulesResponse]]:
         """The rules that would read a private series after some operations."""
+
+    @abc.abstractmethod
+    def FindSegment(
+        self,
+        request: twinledger.v1.write_terms_pb2.FindSegmentRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindSegmentResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindSegmentResponse]]:
+        """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
 
     @abc.abstractmethod
     def StageSegment(

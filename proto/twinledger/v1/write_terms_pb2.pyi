@@ -268,7 +268,7 @@ class FindBlindRulesRequest(google.protobuf.message.Message):
     OPERATIONS_FIELD_NUMBER: builtins.int
     @property
     def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
-        """Serialized operations. It looks at BindSeries, SetPrivateModel, AddRule and AcceptRule."""
+        """Serialized operations: CreateTwin, BindSeries, SetPrivateModel, AddRule and AcceptRule."""
 
     def __init__(
         self,
@@ -328,3 +328,51 @@ class BlindRule(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["operation", b"operation", "rule", b"rule", "series", b"series"]) -> None: ...
 
 global___BlindRule = BlindRule
+
+@typing.final
+class FindSegmentRequest(google.protobuf.message.Message):
+    """Asks what became of a segment's transaction, which the nodes may have forgotten."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    COLLECTION_FIELD_NUMBER: builtins.int
+    DAY_FIELD_NUMBER: builtins.int
+    TRANSACTION_ID_FIELD_NUMBER: builtins.int
+    AFTER_HEIGHT_FIELD_NUMBER: builtins.int
+    collection: builtins.str
+    """The segment's collection."""
+    day: builtins.int
+    """Its day."""
+    transaction_id: builtins.bytes
+    """The transaction's id, 32 bytes."""
+    after_height: builtins.int
+    """A height from before it was signed."""
+    def __init__(
+        self,
+        *,
+        collection: builtins.str = ...,
+        day: builtins.int = ...,
+        transaction_id: builtins.bytes = ...,
+        after_height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after_height", b"after_height", "collection", b"collection", "day", b"day", "transaction_id", b"transaction_id"]) -> None: ...
+
+global___FindSegmentRequest = FindSegmentRequest
+
+@typing.final
+class FindSegmentResponse(google.protobuf.message.Message):
+    """The answer, which includes all that was acknowledged before the call."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    IS_COMMITTED_FIELD_NUMBER: builtins.int
+    is_committed: builtins.bool
+    """Whether the day has a segment of that transaction."""
+    def __init__(
+        self,
+        *,
+        is_committed: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["is_committed", b"is_committed"]) -> None: ...
+
+global___FindSegmentResponse = FindSegmentResponse

@@ -165,6 +165,7 @@ class Outbox(Subject):
             store.add(
                 [Reading("pump-7", "flow", each, each).row() for each in range(9)], {"a": b""}
             )
+            store.make_private([("pump-7", "flow")])
         _add_notes(f"sqlite:///{self.path}")
 
     def start(self):

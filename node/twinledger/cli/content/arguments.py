@@ -75,3 +75,36 @@ def holder_options(command: Command) -> Command:
         " if only your member may read it.",
     )
     return readers(copies(command))
+
+
+def private_series_options(command: Command) -> Command:
+    """Adds `--for`, `--keep` and `--copies`; the command gets them as `Twins.record` takes them."""
+
+    def checked(_ctx: object, _option: object, texts: tuple[str, ...]) -> tuple[str, ...] | None:
+        checked_readers(tuple(each for each in texts if each != "all"))
+        return texts or None
+
+    readers = click.option(
+        "--for",
+        "readers",
+        multiple=True,
+        callback=checked,
+        metavar="READER",
+        help="Keep the samples private, for the twin's owner, your member and this reader:"
+        " member:NAME, member:NAME:ROLE, identity:MEMBER/NAME or all. Repeat it for more. A private"
+        " series stays so without it.",
+    )
+    keep = click.option(
+        "--keep",
+        metavar="DURATION",
+        help="Keep the samples private, and destroy them after this time, such as 30d or 10y.",
+    )
+    copies = click.option(
+        "--copies",
+        type=click.IntRange(0, 32),
+        default=0,
+        metavar="N",
+        help="Wait until this many members' nodes have stored private samples. Default: 2, or 1 if"
+        " only one member may read them.",
+    )
+    return readers(keep(copies(command)))

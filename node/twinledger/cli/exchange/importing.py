@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from twinledger.cli.content.arguments import private_series_options
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
-from twinledger.cli.shell.consent import allow_commands_option, public_option
+from twinledger.cli.shell.consent import allow_commands_option, ignore_rules_option, public_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
@@ -44,6 +45,7 @@ twinledger import historian.parquet --tags tags.csv --quality Quality --good Goo
 twinledger import assets.xlsx --id Tag --model-column Type --relate locatedIn=Room
 twinledger import ontology/ graph.xlsx --dry-run
 twinledger import site.zip --yes
+twinledger import plant.parquet --for member:maker --keep 10y
 twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 """,
 )
@@ -70,6 +72,8 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     help="Where to list the refused rows. [default: the first file's name with .refused.csv]",
 )
 @click.option("--save-mapping", type=FILE, help="Save the options for tables, for --mapping.")
+@private_series_options
+@ignore_rules_option
 @public_option
 @allow_commands_option
 @table_options

@@ -14,7 +14,7 @@ from twinledger.files import shells
 from twinledger.files.platform import is_windows
 from twinledger.ledger.catalogue.steps import PROGRAM
 
-_DEFAULT_CHOICE: Final = ("on_conflict", "stop")
+_DEFAULTS: Final = (("on_conflict", "stop"), ("copies", 0))
 
 
 def import_command(files: Sequence[str], options: Options, *open_words: str) -> str:
@@ -63,7 +63,7 @@ def _words(options: dict[str, Any]) -> Iterator[str]:
     for key, given in options.items():
         if given is True:
             yield _flag(key)
-        elif given is not False and given not in (None, "") and (key, given) != _DEFAULT_CHOICE:
+        elif given is not False and given not in (None, "") and (key, given) not in _DEFAULTS:
             for value in given if isinstance(given, tuple | list) else [given]:
                 yield from (
                     _flag(key),

@@ -16,6 +16,7 @@ from twinledger.cli.rules.reading import print_text_and_needs, scope_text, twin_
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.consent import rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
@@ -61,6 +62,7 @@ twinledger rule add service.rule --accept --devnet D
 )
 @click.option("--accept", is_flag=True, help="Also bind your own company's twins by it.")
 @dry_run_option
+@rules_consent_option
 @writing_options
 def add(
     file: Path, offer_to: tuple[str, ...], accept: bool, dry_run: bool, connection: Connection
@@ -143,6 +145,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 @exampled_command(example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
 @dry_run_option
+@rules_consent_option
 @writing_options
 def accept(name: str, dry_run: bool, connection: Connection) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.

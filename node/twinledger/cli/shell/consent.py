@@ -19,6 +19,11 @@ allow_commands_option: Final = click.option(
     is_flag=True,
     help="Go on even if old samples make a rule send a command or set a desired value, today.",
 )
+ignore_rules_option: Final = click.option(
+    "--ignore-rules",
+    is_flag=True,
+    help="Go on although a rule reads a series that is or becomes private, and will not see it.",
+)
 
 
 def consent_options(command: Command) -> Callable[..., Any]:
@@ -29,6 +34,18 @@ def consent_options(command: Command) -> Callable[..., Any]:
     @functools.wraps(command)
     def with_consent(*args: Any, public: bool, allow_commands: bool, **kwargs: Any) -> Any:
         with consenting(public, allow_commands):
+            return command(*args, **kwargs)
+
+    return with_consent
+
+
+def rules_consent_option(command: Command) -> Callable[..., Any]:
+    """Adds `--ignore-rules`, and applies it to all that the command writes."""
+
+    @ignore_rules_option
+    @functools.wraps(command)
+    def with_consent(*args: Any, ignore_rules: bool, **kwargs: Any) -> Any:
+        with consenting(ignore_rules=ignore_rules):
             return command(*args, **kwargs)
 
     return with_consent

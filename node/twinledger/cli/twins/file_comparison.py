@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
+from twinledger.client.internal import writing
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
 from twinledger.client.internal.writing import Clash, Dialect, classify
@@ -51,13 +52,24 @@ async def recorded_before(
     try:
         with redirected(lambda _: None):  # that the series is new is no news here
             samples = await ledger.twins.samples(*query)
+            _require_seen(samples, file)
             return samples, former_samples(await ledger.twins.corrections(*query))
     except LedgerError as error:
+        if error.code is Code.SERIES_ERASED:  # recording says whether that takes samples again
+            return Samples(), FormerSamples()
         if error.code is Code.PRUNED:
             error.detail += ". Nothing was sent. With --force, every line counts as new"
-        elif error.code in (Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND):
+        elif error.code in (Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND, Code.SERIES_IS_PRIVATE):
             error.detail += ". Nothing was sent. Whoever may write but not read needs --force"
         raise
+
+
+def _require_seen(samples: Samples, file: SampleFile) -> None:
+    for period in writing.unseen_periods(samples) if samples.gaps else ():
+        if times_us := set(filter(period.__contains__, file.times_us)).difference(samples.times_us):
+            time = Timestamp(min(times_us)).isoformat()
+            detail = f"it may have a sample of {time} that you cannot read now"
+            raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
 
 
 def compared(

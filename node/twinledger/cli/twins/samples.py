@@ -6,15 +6,16 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from twinledger.cli.content.arguments import private_series_options
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask, submit
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
-from twinledger.cli.shell.consent import consent_options
+from twinledger.cli.shell.consent import consent_options, rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
@@ -30,6 +31,7 @@ from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.corrections import correct_series, print_corrected
 from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
 from twinledger.cli.twins.model_values import Fitter
+from twinledger.cli.twins.private_recording import Readership, private_write, readership
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
@@ -53,6 +55,7 @@ from twinledger.client.internal.reading import (
     without_notices,
 )
 from twinledger.client.internal.writing import (
+    Privacy,
     Wanted,
     check_not_ahead,
     operations_of,
@@ -70,6 +73,9 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
+if TYPE_CHECKING:
+    from twinledger.client.internal.writing import PrivateWrite
+
 _RESUME: Final = "The same command, without --force, records what is missing."
 
 
@@ -83,6 +89,7 @@ class _Recorded:
     file: SampleFile | None = None
     simulation: Simulation | None = None
     corrected: Corrected | None = None
+    private: Sequence[Readership] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +101,7 @@ class _Sending:
     one_by_one: bool
     dry_run: bool
     correction_reason: str
+    privacy: Privacy
 
 
 @exampled_command(
@@ -102,6 +110,7 @@ twinledger twin record pump-7 temperature 73.9
 twinledger twin record pump-7 temperature --csv readings.csv
 twinledger twin record pump-7 temperature --csv readings.csv --one-by-one
 twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone Europe/Berlin
+twinledger twin record patient-3 pulse --csv day.csv --for member:insurer
 """,
     context_settings=NEGATIVE_VALUES,
 )
@@ -131,6 +140,8 @@ twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone 
     is_flag=True,
     help="Send each sample in a transaction of its own, for rules of edition 1. Much slower.",
 )
+@private_series_options
+@rules_consent_option
 @series_options
 @dry_run_option
 @consent_options
@@ -149,6 +160,7 @@ def record(
     mapping: TableMapping,
     dry_run: bool,
     connection: Connection,
+    **private: Any,
 ) -> None:
     """Adds samples to a series of a twin: one VALUE dated now, or all those of a file.
 
@@ -169,7 +181,9 @@ def record(
     source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
     if source:
         check_readable(source)
-    sending = _Sending(force, on_conflict, one_by_one, dry_run, reason if correct else "")
+    sending = _Sending(
+        force, on_conflict, one_by_one, dry_run, reason * correct, Privacy.of(**private)
+    )
     warnings: list[str] = []
 
     async def send(ledger: Ledger) -> _Recorded:
@@ -180,11 +194,7 @@ def record(
             return await _import(ledger, twin_id, series, source, fitted, sending)
         sample = await fitter.sample(series, value or "", as_text=text)
         warnings[:] = await _digit_warnings(fitter, [value or ""], [sample])
-        samples = Samples([time.time_ns() // 1000], [sample])
-        operation = operations.record(twin_id, {series: samples})
-        if dry_run:
-            return _Recorded(samples, [], simulation=await ledger.simulate(operation))
-        return _Recorded(samples, [await submit(ledger, operation)])
+        return await _record_one(ledger, twin_id, series, sample, sending)
 
     try:
         with spinner(f"Recording {source.name}") if source else nullcontext():
@@ -194,6 +204,19 @@ def record(
             click.echo(_RESUME, err=True)
         raise
     _print_result(printable(f"{twin_name(twin_id)}'s {path_name(series)}"), result, warnings)
+
+
+async def _record_one(
+    ledger: Ledger, twin_id: str, series: str, value: PropertyValue, sending: _Sending
+) -> _Recorded:
+    samples = Samples([time.time_ns() // 1000], [value])
+    if write := await private_write(ledger, twin_id, series, sending.privacy):
+        readers = await readership(write, samples, dry_run=sending.dry_run)
+        return _Recorded(samples, [] if sending.dry_run else await write.send(), private=readers)
+    operation = operations.record(twin_id, {series: samples})
+    if sending.dry_run:
+        return _Recorded(samples, [], simulation=await ledger.simulate(operation))
+    return _Recorded(samples, [await submit(ledger, operation)])
 
 
 def _check_correct(correct: bool, reason: str, *, compares: bool) -> None:
@@ -233,14 +256,19 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
         left_out = {"gaps": content.gaps if content else 0, "conflicts": result.conflicts}
         lists = {"notes": content.notes if content else [], "receipts": list(receipts)}
         more = {"corrected": result.corrected} if result.corrected else {}
-        print_json({**counts, **left_out, **lists, **more, **warnings_json(warnings)})
+        print_json(
+            {
+                **counts,
+                **left_out,
+                **lists,
+                **more,
+                **_private_json(result),
+                **warnings_json(warnings),
+            }
+        )
         return
     if samples:
-        first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
-        dates = first if first == last else f"{first} to {last}"
-        blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
-        click.echo(f"Recorded {plural(len(samples), 'sample')} of {subject}, {dates},")
-        click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
+        _print_recorded(subject, result)
     if skipped:
         click.echo(f"Skipped {plural(skipped, 'sample')} that {subject} already has.")
     if result.conflicts:
@@ -249,6 +277,31 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
         _print_reading(content)
     _print_firings(receipts)
     print_warnings(warnings)
+
+
+def _private_json(result: _Recorded) -> dict[str, Any]:
+    if not result.private:
+        return {}
+    dry_run = {} if result.receipts else {"recorded": 0, "would_record": len(result.samples)}
+    return {"private": [each._asdict() for each in result.private], **dry_run}
+
+
+def _print_recorded(subject: str, result: _Recorded) -> None:
+    samples, receipts = result.samples, result.receipts
+    first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
+    what = f"{plural(len(samples), 'sample')} of {subject}, {first}" + f" to {last}" * (
+        first != last
+    )
+    if receipts:
+        blocks = dict.fromkeys(str(each.height) for each in (receipts[0], receipts[-1]))
+        click.echo(f"Recorded {what},")
+        click.echo(f"in {'block' if len(blocks) == 1 else 'blocks'} {' to '.join(blocks)}.")
+    else:
+        click.echo(f"Would record {what}. Nothing was changed.")
+    if result.private:
+        click.echo(
+            printable(f"Private, for {'; or by their time for '.join(map(str, result.private))}.")
+        )
 
 
 def _print_reading(content: SampleFile) -> None:
@@ -288,12 +341,9 @@ async def _import(
     sending: _Sending,
 ) -> _Recorded:
     """Records the samples of a file that the series lacks, or simulates that."""
-    latest_us = max(file.times_us)
-    try:
-        check_not_ahead(series, latest_us, ledger.now_us)
-    except LedgerError as error:
-        line = file.lines[file.times_us.index(latest_us)]
-        raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
+    _check_not_ahead(ledger, series, file)
+    if write := await private_write(ledger, twin_id, series, sending.privacy):
+        return await _import_private(ledger, twin_id, write, source, file, sending)
     file, indexes, changes, left_out = await _lacking(
         ledger, twin_id, series, source, file, sending
     )
@@ -332,6 +382,48 @@ async def _import(
         error.detail += _account(error, file, indexes[-left:], is_reordered=is_reordered)
         raise
     return _Recorded(samples, receipts, left_out, file, None, corrected)
+
+
+def _check_not_ahead(ledger: Ledger, series: str, file: SampleFile) -> None:
+    latest_us = max(file.times_us)
+    try:
+        check_not_ahead(series, latest_us, ledger.now_us)
+    except LedgerError as error:
+        line = file.lines[file.times_us.index(latest_us)]
+        raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
+
+
+async def _import_private(
+    ledger: Ledger,
+    twin_id: str,
+    write: "PrivateWrite",
+    source: SampleSource,
+    file: SampleFile,
+    sending: _Sending,
+) -> _Recorded:
+    """Does the same for a private series. All is checked before anything is sent."""
+    series, reason, corrected = write.terms.name, sending.correction_reason, None
+    file, indexes, changes, left_out = await _lacking(
+        ledger, twin_id, series, source, file, sending
+    )
+    samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
+    if changes and not write.terms.bindings:
+        detail = "the samples to correct are public, and their corrections would be public too"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    readers = await readership(write, samples, dry_run=sending.dry_run)
+    if changes:
+        corrected = await correct_series(
+            ledger, twin_id, series, map(Wanted, changes), reason, dry_run=sending.dry_run
+        )
+    try:
+        receipts = await write.send() if samples and not sending.dry_run else []
+    except LedgerError as error:
+        if error.code is Code.OUTCOME_UNKNOWN:
+            error.detail += ". Wait until that transaction is in a block or has expired"
+        if write.receipts or error.code is Code.OUTCOME_UNKNOWN:
+            error.detail += f". {_RESUME}"
+        raise
+    return _Recorded(samples, receipts, left_out, file, None, corrected, readers)
 
 
 async def _check_whole(

@@ -1480,6 +1480,7 @@ class SyncRuleRegistry:
         *,
         offer_to: Sequence[str] = (),
         accept: bool = False,
+        ignore_rules: bool = False,
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AddedRule:
@@ -1492,6 +1493,7 @@ class SyncRuleRegistry:
                 rule,
                 offer_to=offer_to,
                 accept=accept,
+                ignore_rules=ignore_rules,
                 dry_run=dry_run,
                 timeout_seconds=timeout_seconds,
             )
@@ -1502,6 +1504,7 @@ class SyncRuleRegistry:
         version: str,
         *,
         authors: Sequence[Identity] = (),
+        ignore_rules: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
@@ -1509,7 +1512,9 @@ class SyncRuleRegistry:
         See `RuleRegistry.accept`.
         """
         return self._thread.run(
-            self._async.accept(version, authors=authors, timeout_seconds=timeout_seconds)
+            self._async.accept(
+                version, authors=authors, ignore_rules=ignore_rules, timeout_seconds=timeout_seconds
+            )
         )
 
     def disable(
@@ -1785,6 +1790,10 @@ class SyncImports:
         reason: str = "",
         public: bool = False,
         allow_commands: bool = False,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -1805,6 +1814,10 @@ class SyncImports:
                 reason=reason,
                 public=public,
                 allow_commands=allow_commands,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
                 entries_max=entries_max,
                 progress=progress,
                 timeout_seconds=timeout_seconds,

@@ -92,6 +92,7 @@ class Comparison:
         is_public: Whether names that are or were private may be published.
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
+        stop: Why its private series cannot be recorded, if so.
         retirements: Those that come last, since a retired twin takes nothing more.
     """
 
@@ -128,6 +129,7 @@ class Comparison:
         self.accounts: Accounts = deepcopy(staging.accounts)
         self.renames: Callable[..., dict[str, str]] = lru_cache(256)(renames)
         self.denial = ""
+        self.stop: LedgerError | None = None
         self.losses: Counter[str] = staging.losses.copy()
         self.notes: list[str] = []
         self.warnings: list[Finding] = []
@@ -140,6 +142,7 @@ class Comparison:
         self._unit_paths: dict[tuple[str, str], set[str]] = {}
         staging.spool.forget_comparison()
         staging.routes.clear()
+        staging.private.clear()
 
     def model_of(self, twin_id: str) -> ResolvedModel | None:
         """Returns the registered model of a twin that exists or will be created, if it has one."""

@@ -24,6 +24,7 @@ from twinledger.client.delivery.loads import (
     Batch,
     Change,
     Load,
+    Run,
     hour_of,
     times_of,
 )
@@ -37,6 +38,10 @@ from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, p
 from twinledger.client.operations import Operation, correct_samples
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series import write_terms
+from twinledger.client.private_series.committing import require_sure
+from twinledger.client.private_series.courier import PrivateCourier
+from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
 from twinledger.client.records.rules import RuleFirings
@@ -94,6 +99,8 @@ def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
     yield from ([each.message()] for each in (*comparison.creations, *comparison.changes))
     yield from map(operations_of, packer.transactions(in_turns=True))
     for twin_id, series, changes in comparison.corrections.groups():
+        if (twin_id, series) in comparison.staging.private:
+            continue
         for _, of_hour in groupby(changes, lambda each: each.time_us // HOUR_US):
             yield [correct_samples(twin_id, series, [*of_hour], comparison.corrections.reason)]
 
@@ -160,6 +167,7 @@ class Delivery(Courier):
             if stage != PRESENT:
                 packer = self._packer._replace(stage=stage)
                 await self.send(packer.transactions(in_turns=True), by_twin=True)
+                await self._send_private(packer)
 
     async def send_graph(self, comparison: Comparison) -> None:
         """Sends the new twins, and then the updates and the remaining relationships.
@@ -193,6 +201,48 @@ class Delivery(Courier):
     async def send_samples(self, *, has_rules: bool) -> None:
         """Sends the samples."""
         await self.send(self._packer.transactions(in_turns=has_rules), by_twin=has_rules)
+        await self._send_private(self._packer)
+
+    async def _send_private(self, packer: SamplePacker) -> None:
+        staging, couriers = packer.staging, dict[Privacy, PrivateCourier]()
+        for runs in packer.private_flushes() if staging.private else ():
+            for run in runs:
+                if (privacy := staging.private[run[:2]]) not in couriers:
+                    couriers[privacy] = PrivateCourier(
+                        self._writer,
+                        privacy,
+                        self._timeout_seconds,
+                        seen_height=staging.seen_height,
+                        is_strict=not self._skips_rejections,
+                    )
+                if cause := self._causes.get(run.twin_id):  # it may be another's twin
+                    self._leave_out_run(run, cause, "")
+                else:
+                    couriers[privacy].runs.append(run)
+            for courier in (each for each in couriers.values() if each.runs):
+                await courier.public_among(write_terms.by_twin({each[:2] for each in courier.runs}))
+                await courier.check()
+                await courier.deliver(self._commit_segment)
+                for run, error in courier.refused:
+                    self._leave_out_run(run, cause_of(error), error.detail)
+                courier.refused.clear()
+
+    async def _commit_segment(
+        self, runs: Sequence[Run], plan: WritePlan, lifetimes: Iterator[float]
+    ) -> None:
+        clock = self._writer.session.time
+        end_us = clock.now_us + next(lifetimes) * 1e6
+        brief = (min(each, (end_us - clock.now_us) / 1e6) for each in _LIFETIMES_SECONDS)
+        terms = self._timeout_seconds, (each for each in brief if each > 0)
+        self._note_receipt(await commit(self._writer, plan, self._journal, self._submit, *terms))
+        self._recorded["samples"] += (count := sum(len(each.samples) for each in runs))
+        self._note(count)
+
+    def _leave_out_run(self, run: Run, cause: str, detail: str) -> None:
+        position = Position(*run.sources[0])
+        self._rejections.add(position, cause, detail, len(run.samples))
+        self._packer.staging.spool.add_refusal(Refusal(position, cause, detail), is_of_file=False)
+        self._note(len(run.samples))
 
     async def send(
         self, transactions: Iterable[_Transaction], *, in_order: bool = False, by_twin: bool = False
@@ -247,6 +297,9 @@ class Delivery(Courier):
             status = await self._writer.relay(transaction, Wait.COMMITTED, self._timeout_seconds)
         except Expired:  # it stays in the journal until this client's own clock agrees
             await asyncio.sleep((transaction.expires_at_us - clock.now_us) / 1e6 + _TICK_SECONDS)
+            raise
+        except Rejected as rejection:
+            await require_sure(self._writer, transaction, rejection, self._timeout_seconds)
             raise
         step = 1 if time.monotonic() - sent_at < LATE_SECONDS / 3 else -1
         if self._window + step in _IN_FLIGHT:

@@ -91,7 +91,7 @@ class Importer:
                 # A rule may have been accepted while the user read the plan.
                 (await self._with_firings(plan)).check()
             # The plan was checked as a whole, so no correction may stop it half way.
-            with consenting(work.request.choices.public, allow_commands=True):
+            with consenting(work.request.choices.public, True, work.request.choices.ignore_rules):
                 return await self._send(plan, journal)
 
     async def _is_outdated(self, work: Work) -> bool:
@@ -102,6 +102,8 @@ class Importer:
         known, twin_ids = work.comparison.existing, work.comparison.changed_twins()
         if not twin_ids or await self.session.linearize(self.timeout_seconds) == work.height:
             return False
+        if any(twin_id in known for twin_id, _ in work.request.staging.private):
+            return True  # a segment changes no twin's version
         note = counter(self.progress, "Looking for changes", len(twin_ids))
         current = await existing_twins(self.reads, twin_ids, (), note)
         return any(it not in current or current[it].version != known[it].version for it in twin_ids)
@@ -137,7 +139,7 @@ class Importer:
 
     async def _compare(self, request: Request, mark: str) -> ImportPlan:
         planner = Planner(self.session, self.writer, self.reads, request, self.timeout_seconds)
-        with consenting(request.choices.public):
+        with consenting(request.choices.public, ignore_rules=request.choices.ignore_rules):
             return await self._with_firings(await planner.plan(mark, self.progress))
 
     async def _with_firings(self, plan: ImportPlan) -> ImportPlan:

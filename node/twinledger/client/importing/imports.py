@@ -1,6 +1,7 @@
 """`ledger.imports`: brings files and DataFrames into the ledger."""
 
 import os
+from collections.abc import Iterable
 from typing import Any
 
 from twinledger.arguments.checking import checked_methods
@@ -16,6 +17,7 @@ from twinledger.client.importing.plan import (
 )
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.consortium.operations.kind import read_reason
@@ -46,6 +48,10 @@ class Imports:
         reason: str = "",
         public: bool = False,
         allow_commands: bool = False,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -64,6 +70,10 @@ class Imports:
             public: Whether to publish series and properties whose names are or were private.
             allow_commands: Whether old samples may make a rule send a command or set a desired
                 value, today.
+            readers: Make the series private, as in `Twins.record`. Properties then need `public`.
+            keep: As in `Twins.record`.
+            copies: As in `Twins.record`.
+            ignore_rules: As in `Twins.record`.
             entries_max: The most twins, relationships and series, which stay in memory.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
@@ -93,8 +103,15 @@ class Imports:
             timeout_seconds,
             entries_max,
         )
+        private = Privacy.of(readers, keep).readers, keep, copies, ignore_rules
         choices = Choices(
-            OnConflict(on_conflict), skip_refused, create_missing, reason, public, allow_commands
+            OnConflict(on_conflict),
+            skip_refused,
+            create_missing,
+            reason,
+            public,
+            allow_commands,
+            *private,
         )
         return await importer.plan(sources, mapping, options, choices)
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.plans.rehearsing.tally import refusal
+from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.records.rules import RuleFirings
 from twinledger.exchange.questions import FileAnswer
 from twinledger.inputs.findings import Finding, Weight
@@ -66,6 +67,15 @@ class Choices(NamedTuple):
     reason: str = ""
     public: bool = False
     allow_commands: bool = False
+    readers: tuple[str, ...] | None = None
+    keep: Keep | None = None
+    copies: int = 0
+    ignore_rules: bool = False
+
+    @property
+    def privacy(self) -> Privacy:
+        """The readers that are asked for. Raises as `Privacy.of`."""
+        return Privacy.of(self.readers, self.keep, self.copies)
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,11 +265,13 @@ class ImportPlan:
         """Raises what `Imports.run` would raise before it sends anything.
 
         Raises:
-            LedgerError: NAMESPACE_DENIED, IMPORT_REFUSED, IMPORT_CONFLICT or
+            LedgerError: NAMESPACE_DENIED, IMPORT_REFUSED, IMPORT_CONFLICT, RULE_READS_SERIES or
                 OLD_SAMPLES_WOULD_COMMAND.
         """
         if self._work is not None and self._work.comparison.denial:
             raise LedgerError(Code.NAMESPACE_DENIED, self._work.comparison.denial)
+        if self._work is not None and self._work.comparison.stop:
+            raise self._work.comparison.stop
         if self.refusals and not self.skip_refused:
             can_skip = any("skip_refused" in each.options for each in self.answers)
             step = "" if can_skip else "Correct the file or the options. Nothing was recorded."

@@ -46,6 +46,7 @@ from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.sending.packing import Cost
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
@@ -61,8 +62,10 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:
+    from twinledger.client.importing import private as private_module
     from twinledger.rule_text import coverage
 else:
+    private_module = deferred("twinledger.client.importing.private")
     coverage = deferred("twinledger.rule_text.coverage")
 
 _Item = TypeVar("_Item")
@@ -81,6 +84,8 @@ _RULE_ON_ROUTE: Final = (
     "a rule rejects a migrated twin, which has no properties until it has its present model;"
     " disable the rule (docs/rules.md), import, and accept it again"
 )
+_PROPERTIES: Final = "readers are for samples; every member would see the properties in the files"
+_PUBLISH: Final = "Leave them out, or add --public: the samples stay private. Nothing was recorded."
 _OTHER_MODEL: Final = "the model is registered with other content, and models never change"
 
 
@@ -245,14 +250,35 @@ class Planner:
         async for key, position in _in_turns(items, note, len(items)):
             relationships.add(*key, position)
         await relationships.warn_of_hubs(self._session, self._seconds)
-        comparison.corrections.reason = self._request.choices.reason
-        recorded = RecordedHours(comparison, self._session, reads, state.protocol_in_force > 1)
-        second_names = await find_second_names(comparison, recorded)
-        samples = SampleComparison(comparison, recorded, note, second_names)
-        for series in staging.series.values():
-            await samples.add(series)
+        await self._compare_samples(comparison, state, note)
         router.plan_writes()
         return [*_model_writes(new, comparison)], comparison
+
+    async def _compare_samples(
+        self, comparison: Comparison, state: ConsortiumState, note: Callable[[int], None]
+    ) -> None:
+        staging, choices, private = self._staging, self._request.choices, None
+        if state.protocol_in_force >= 3:  # noqa: PLR2004
+            private = private_module.PrivatePlan(self._writer, comparison, self._seconds)
+            await private.find(choices.privacy)
+        elif choices.privacy.is_asked or any(
+            it.readers is not None for it in staging.series.values()
+        ):
+            raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
+        if choices.privacy.is_asked and _has_properties(comparison) and not choices.public:
+            comparison.stop = LedgerError(
+                Code.BAD_REQUEST, _PROPERTIES, fields={"options": "public"}, next_step=_PUBLISH
+            )
+        comparison.corrections.reason = choices.reason
+        recorded = RecordedHours(
+            comparison, self._session, self._reads, state.protocol_in_force > 1
+        )
+        second_names = await find_second_names(comparison, recorded)
+        samples = SampleComparison(comparison, recorded, note, second_names, private)
+        for series in staging.series.values():
+            await samples.add(series)
+        if private:
+            await private.conclude([each.name for each in state.consortium.members])
 
     async def _new_models(
         self, comparison: Comparison, models: Sequence[Model], agreed: Consortium
@@ -406,6 +432,8 @@ class Planner:
         """Simulates corrections without their recounts, which are checked after all else."""
         planned = comparison.corrections
         for series, (position, change) in islice(planned.firsts().items(), _TRIED_MAX):
+            if series in self._staging.private:
+                continue
             correction = operations.correct_samples(*series, [change], planned.reason)
             try:
                 await self._writer.simulate_as_is([correction], self._seconds)
@@ -417,6 +445,12 @@ class Planner:
             except LedgerError as error:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                     raise
+
+
+def _has_properties(comparison: Comparison) -> bool:
+    """Returns whether the files have values other than samples."""
+    entries = (it for each in comparison.staging.twins.values() for it in each)
+    return bool(comparison.staging.described) or any(it.reported or it.desired for it in entries)
 
 
 def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:

@@ -7,13 +7,18 @@ from contextlib import suppress
 from functools import cached_property
 from itertools import groupby
 from operator import eq
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.client.content.private_paths import has_private_name
 from twinledger.client.importing.classifying import Clash, Dialect, classify
 from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
-from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
+from twinledger.client.importing.findings import (
+    TWIN_REFUSED,
+    cause_and_detail,
+    cause_of,
+    value_text,
+)
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import rename_advice
 from twinledger.client.importing.plan import TWO_READINGS, OnConflict
@@ -29,6 +34,7 @@ from twinledger.client.importing.staging import (
 from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
 )
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.files import shells
 from twinledger.inputs.fitting import ResolvedModel, Slot
@@ -40,6 +46,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.twins.series.corrections import SampleChange
 
+if TYPE_CHECKING:
+    from twinledger.client.importing.private import PrivatePlan
+
+_UNSEEN: Final = "the series may have private samples of this time that you cannot read now"
+_OF_PUBLIC: Final = "the time has another value in public, and its correction would be public too"
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
 _REPLACED: Final = advising(
     "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
@@ -75,10 +86,12 @@ class SampleComparison:
         recorded: RecordedHours,
         note: Callable[[int], None],
         second_names: Mapping[int, tuple[str, str]],
+        private: "PrivatePlan | None" = None,
     ) -> None:
         """`second_names` is the result of `find_second_names`."""
         self._comparison = comparison
         self._recorded = recorded
+        self._private = private
         self._second_names = second_names
         self._note = note
         self._corrects = bool(comparison.corrections.reason)
@@ -115,11 +128,43 @@ class SampleComparison:
                 self._refuse(self._position(new[0], 0), cause, str(series), count=count)
             else:
                 new = [it for each in new if (it := self._on_route(series, each)).lines]
+                new = self._takeable(series, new)
                 spool.add_outgoing(series.number, new)
                 comparison.new["samples"] += sum(len(each.lines) for each in new)
             self._note(sum(len(each.lines) for each in window))
             await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
         comparison.series_count += comparison.new["samples"] > before
+
+    def _private_of(self, series: StagedSeries) -> "PrivatePlan | None":
+        is_private = (series.twin_id, series.path) in self._comparison.staging.private
+        return self._private if is_private else None
+
+    def _takeable(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
+        """Refuses the new samples that a private series would not take, and returns the others."""
+        private = self._private_of(series)
+        if not (private and (refusals := private.refusals(series, hours))):
+            return hours
+        by_start, refused = {start_of(it): it for it in hours}, defaultdict[int, set[int]](set)
+        for run, error in refusals:
+            refused[start := hour_of(run.samples.times_us[0])].update(run.sources)
+            position = self._position(by_start[start], run.sources[0])
+            self._refuse(position, cause_of(error), error.detail, count=len(run.sources))
+        kept = (_without(hour, refused[start]) for start, hour in by_start.items())
+        return [each for each in kept if each.lines]
+
+    async def _new_private(
+        self, private: "PrivatePlan", series: StagedSeries, hours: list[Hour]
+    ) -> list[Hour]:
+        held, new = await private.held(series, hours), []
+        for hour in hours:
+            rest = self._missing(series, hour, held.by_hour.get(start_of(hour), ()), held.former)
+            unseen = {at for it in held.unseen for at, us in enumerate(rest.times_us) if us in it}
+            if unseen:
+                self._refuse(
+                    self._position(rest, min(unseen)), _UNSEEN, str(series), count=len(unseen)
+                )
+            new.append(_without(rest, unseen))
+        return [each for each in new if each.lines]
 
     def _fault(self, series: StagedSeries) -> str:
         """Returns why no sample of a series can be recorded, if so."""
@@ -134,6 +179,10 @@ class SampleComparison:
                 model.compiled.series_type(series.path)
             except LedgerError as error:
                 return self._undefined(series, model, error)
+        return "" if self._private_of(series) else self._public_fault(series)
+
+    def _public_fault(self, series: StagedSeries) -> str:
+        comparison, twin_id = self._comparison, series.twin_id
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
             return _PRIVATE
@@ -262,6 +311,8 @@ class SampleComparison:
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Returns the samples of some hours that are to be recorded."""
+        if hours and (private := self._private_of(series)) and private.is_bound(series):
+            return await self._new_private(private, series, hours)
         totals = await self._recorded.totals(series, hours)
         former = await self._recorded.former(series, totals)
         recorded = await self._recorded.samples(series, hours, totals)
@@ -306,6 +357,10 @@ class SampleComparison:
         """Notes the correction or conflict of one time. Returns whether its samples are added."""
         time_us, value = hour.times_us[indexes[-1]], hour.values[indexes[-1]]
         position, planned = self._position(hour, indexes[-1]), self._comparison.corrections
+        private = self._private_of(series)
+        if clash is Clash.CORRECTS and private and not private.is_bound(series):
+            self._refuse(position, _OF_PUBLIC, str(series), count=len(indexes))
+            return False
         if clash is Clash.CORRECTS and planned.count < CORRECTIONS_MAX:
             planned.add(series, position, SampleChange(time_us, others[0], value))
             return False
@@ -324,6 +379,14 @@ class SampleComparison:
 
     def _position(self, hour: Hour, index: int) -> Position:
         return Position(self._comparison.staging.files[hour.files[index]], hour.lines[index])
+
+
+def _without(hour: Hour, indexes: set[int]) -> Hour:
+    return (
+        selected(hour, [it for it in range(len(hour.lines)) if it not in indexes])
+        if indexes
+        else hour
+    )
 
 
 def _has_equal_times(hour: Hour) -> bool:

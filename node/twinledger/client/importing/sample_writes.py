@@ -18,10 +18,11 @@ from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, Staging, selected
 from twinledger.client.samples import checked_samples
 from twinledger.exchange.records import Position
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import DAY_US, Limits
 
 PER_BLOCK: Final = 10
 """A transaction takes about a tenth of a block's work, so that others' writes are not held up."""
+_FLUSH_SAMPLES: Final = 500_000
 _LANES: Final = 8
 """So many groups of twins take turns, since the transactions of one twin wait for each other."""
 
@@ -49,23 +50,36 @@ class SamplePacker(NamedTuple):
     stage: int = PRESENT
 
     def stretches(self, lane: int = 0, lanes: int = 1) -> Iterator[list[Batch]]:
-        """Yields the batches of each twin for one stretch of time after another."""
+        """Yields the public batches of each twin for one stretch of time after another."""
         by_twin = defaultdict[str, list[StagedSeries]](list)
-        for series in self.staging.series.values():
-            by_twin[series.twin_id].append(series)
+        for key, series in self.staging.series.items():
+            if key not in self.staging.private:
+                by_twin[series.twin_id].append(series)
         for own in [*by_twin.values()][lane::lanes]:
-            for runs in in_hours(map(self._runs, own)):
+            columns = (self._runs(it, self.staging.spool.outgoing(it.number)) for it in own)
+            for runs in in_hours(columns):
                 yield from stretches(runs, self.limits)
 
-    def _runs(self, series: StagedSeries) -> Iterator[Run]:
-        """Yields its hours."""
-        for hour in self._outgoing(series):
+    def private_flushes(self) -> Iterator[list[Run]]:
+        """Yields the hours of the private series, whole days together where they fit."""
+        staging, runs, count, day = self.staging, list[Run](), 0, 0
+        by_number = {staging.series[key].number: staging.series[key] for key in staging.private}
+        for number, hour in staging.spool.outgoing_by_day(by_number):
+            previous, day = day, hour.times_us[0] // DAY_US
+            if runs and count + len(hour.lines) > _FLUSH_SAMPLES // (1 if day == previous else 8):
+                yield runs
+                runs, count = [], 0
+            runs += self._runs(by_number[number], [hour])
+            count += len(hour.lines)
+        yield from filter(None, [runs])
+
+    def _runs(self, series: StagedSeries, hours: Iterable[Hour]) -> Iterator[Run]:
+        for hour in self._outgoing(series, hours):
             sources = _Sources(self.staging.files, hour.files, hour.lines)
             samples = checked_samples(hour.times_us, hour.values)
             yield Run(series.twin_id, series.path, samples, sources)
 
-    def _outgoing(self, series: StagedSeries) -> Iterator[Hour]:
-        hours = self.staging.spool.outgoing(series.number)
+    def _outgoing(self, series: StagedSeries, hours: Iterable[Hour]) -> Iterator[Hour]:
         if route := self.staging.routes.get(series.twin_id):
             for hour in hours:
                 stages = enumerate(route.stages(series.path, hour))

@@ -6,7 +6,7 @@ The database is SQLite's temporary one: it has no name, and vanishes however the
 import pickle
 import sqlite3
 import weakref
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby
 from operator import itemgetter
@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 
 HOUR_SAMPLES_MAX: Final = 4_000_000
 """An hour of one series is sorted and compared in memory."""
@@ -22,7 +23,7 @@ _SCHEMA: Final = """
     PRAGMA journal_mode = OFF;
     CREATE TABLE staged (series INTEGER, hour INTEGER, content BLOB);
     CREATE INDEX staged_hours ON staged (series, hour);
-    CREATE TABLE outgoing (series INTEGER, content BLOB);
+    CREATE TABLE outgoing (series INTEGER, day INTEGER, content BLOB);
     CREATE INDEX outgoing_series ON outgoing (series);
     CREATE TABLE refusals (is_of_file INTEGER, content BLOB);
 """
@@ -86,15 +87,24 @@ class Spool:
 
     def add_outgoing(self, series: int, hours: Iterable[Hour]) -> None:
         """Adds samples that the ledger lacks."""
-        rows = ((series, pickle.dumps(tuple(each))) for each in hours)
+        rows = ((series, each.times_us[0] // DAY_US, pickle.dumps(tuple(each))) for each in hours)
         with _room_needed():
-            self._database.executemany("INSERT INTO outgoing VALUES (?, ?)", rows)
+            self._database.executemany("INSERT INTO outgoing VALUES (?, ?, ?)", rows)
 
     def outgoing(self, series: int) -> Iterator[Hour]:
         """Yields those of a series, in the order in which they were added."""
         query = "SELECT content FROM outgoing WHERE series = ? ORDER BY rowid"
         for (content,) in self._database.execute(query, (series,)):
             yield Hour(*_loaded(content))
+
+    def outgoing_by_day(self, series: Container[int]) -> Iterator[tuple[int, Hour]]:
+        """Yields those of several series, each with its number, one day after another."""
+        with _room_needed():
+            self._database.execute("CREATE INDEX IF NOT EXISTS outgoing_days ON outgoing (day)")
+        query = "SELECT series, content FROM outgoing ORDER BY day, rowid"
+        for number, content in self._database.execute(query):
+            if number in series:
+                yield number, Hour(*_loaded(content))
 
     def add_refusal(self, refusal: Refusal, *, is_of_file: bool) -> None:
         """Adds a refusal. One that `is_of_file` does not depend on the ledger."""

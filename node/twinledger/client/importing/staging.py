@@ -13,6 +13,7 @@ from twinledger.client.importing.findings import Problems, cause_of, value_text
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
+from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.samples import are_plain, sample_of
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
@@ -76,6 +77,8 @@ class StagedSeries:
     sensor_affixes: Affixes | None = None
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
+    readers: tuple[str, ...] | None = None
+    keep_days: int | None = None
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -95,6 +98,8 @@ class Staging:
         series: The series, by twin and path.
         earlier_models: The models of their samples, where an archive tells them.
         routes: The routes of the latest comparison, by twin.
+        private: The series that it found to be private, with the readers to ask for.
+        seen_height: The height of the first comparison. No later erasure is undone.
         files: The names of the files with samples; an `Hour` has their numbers.
         units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
@@ -117,6 +122,8 @@ class Staging:
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.earlier_models: dict[tuple[str, str], EarlierModels] = {}
         self.routes: dict[str, Route] = {}
+        self.private: dict[tuple[str, str], Privacy] = {}
+        self.seen_height: int = 0
         self.files: list[str] = []
         self.units: list[str] = []
         self._file_numbers: dict[tuple[str, str], int] = {}
@@ -276,6 +283,10 @@ class Staging:
         if len(series.fuller_names) < _FULLER_NAMES_MAX:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
+        if run.readers is not None:  # of several periods, the narrowest readers count
+            earlier = run.readers if series.readers is None else series.readers
+            series.readers = tuple(each for each in earlier if each in run.readers)
+            series.keep_days = min(filter(None, [series.keep_days, run.keep_days]), default=None)
         if not run.is_from_ledger:
             series.lacks_unit |= not run.unit
             series.column = series.column or run.column

@@ -90,3 +90,17 @@ from twinledger.client.wire import check_stated_times as check_stated_times
 from twinledger.client.wire import from_message as from_message
 from twinledger.client.wire import request as request
 from twinledger.client.wire import to_message as to_message
+from twinledger.client.plans.writer import Writer as Writer
+from twinledger.client.private_series.courier import PrivateCourier as PrivateCourier
+from twinledger.client.private_series.committing import is_committed as is_committed
+from twinledger.client.private_series.privacy import AS_BOUND as AS_BOUND
+from twinledger.client.private_series.privacy import Keep as Keep
+from twinledger.client.private_series.privacy import Privacy as Privacy
+from twinledger.client.private_series.privacy import audience as audience
+from twinledger.client.private_series.single import PrivateWrite as PrivateWrite
+from twinledger.client.private_series.trusted import has_private_series as has_private_series
+from twinledger.client.private_series.write_terms import KnownTerms as KnownTerms
+from twinledger.client.private_series.write_terms import by_twin as by_twin
+from twinledger.client.private_series.write_terms import private_among as private_among
+from twinledger.client.importing.private import unseen_periods as unseen_periods
+from twinledger.client.sending.transactions import read_body as read_body

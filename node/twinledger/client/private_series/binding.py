@@ -10,10 +10,11 @@ from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import blind_rules
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.choosing import Chooser
+from twinledger.client.private_series.privacy import audience
 from twinledger.client.private_series.write_terms import Binding, KnownTerms
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.private_series_pb2 import BindSeries
 
@@ -22,19 +23,33 @@ _SERIES_MAX: Final = 64
 _OF_READERS: Final = (Code.MEMBER_NOT_FOUND, Code.BAD_READERS, Code.READER_LEFT)
 
 
-def bind_operations(
-    needed: Mapping[Series, Binding], known: KnownTerms, chooser: Chooser
-) -> list[Operation]:
+def bind_operations(needed: Mapping[Series, Binding], known: KnownTerms) -> list[Operation]:
     """Returns the operations that make some bindings."""
     alike = defaultdict[tuple[str, tuple[str, ...], int, bool], list[str]](list)
     for (twin_id, series), it in sorted(needed.items()):
-        reopens = chooser.reopens(known.twins[twin_id].series[series])
+        reopens = known.twins[twin_id].series[series].is_erased
         alike[twin_id, it.readers, it.keep_days, reopens].append(series)
     return [
         _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days, reopens=reopens), part)
         for (twin_id, readers, days, reopens), names in alike.items()
         for part in (names[at : at + _SERIES_MAX] for at in range(0, len(names), _SERIES_MAX))
     ]
+
+
+def notes_of(operations: Iterable[Operation], known: KnownTerms) -> list[Finding]:
+    """Returns what a writer may not expect of such operations."""
+    notes = []
+    for each in (it.bind_series for it in operations):
+        for series in each.series:
+            terms, subject = known.twins[each.twin_id].series[series], f"{each.twin_id}'s {series}"
+            if each.reopens:
+                text = f"{subject} was erased. With this it takes samples again, for"
+                text += f" {audience(each.readers, each.keep_days)}."
+                notes.append(Finding(Code.SERIES_ERASED, text, twin=each.twin_id))
+            elif terms.has_public and not terms.bindings:
+                text = f"{subject} becomes private. Its earlier samples stay public for ever."
+                notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
+    return notes
 
 
 def _for(message: BindSeries, series: Iterable[str]) -> Operation:
@@ -56,12 +71,19 @@ class Binder:
         self._is_searching = False
         self.failures: dict[Series, LedgerError] = {}
 
-    async def plan(self, operations: Iterable[Operation]) -> None:
-        """Queues operations, without the series that a rule would miss."""
+    async def plan(
+        self, operations: Iterable[Operation], new: Mapping[str, str] | None = None
+    ) -> None:
+        """Queues operations, without the series that a rule would miss.
+
+        `new` has the model of each twin that will be created first.
+        """
         session = self._writer.session
         items = ((str(at), Cost.of(it, session.limits), it) for at, it in enumerate(operations))
         for transaction in Room.of(session.limits, per_block=PER_BLOCK).pack(items):
-            self.failures |= await blind_rules.of_bindings(session, transaction, self._seconds)
+            self.failures |= await blind_rules.of_bindings(
+                session, transaction, new or {}, self._seconds
+            )
             self._transactions.append(transaction)
 
     async def try_out(self) -> None:

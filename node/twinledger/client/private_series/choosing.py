@@ -52,15 +52,11 @@ class Chooser(NamedTuple):
             return None
         return _differs(terms.latest if terms.latest in shown else shown[-1])
 
-    def reopens(self, terms: SeriesTerms) -> bool:
-        """Returns whether a new binding would take the place of an erased one."""
-        return bool((latest := terms.latest) and latest.erased and not latest.sold)
-
     def new_binding(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         """Completes the terms of the next binding, for a series without a current one."""
         asked, latest = self.privacy, terms.latest
         is_decided = bool(self.seen_height and asked.readers and terms.manages)
-        if latest and self.reopens(terms):
+        if latest and terms.is_erased:
             if not (is_decided and latest.erased <= self.seen_height):
                 return ERASED
             kept = [each.to_us for each in terms.bindings if not each.erased]

@@ -16,6 +16,7 @@ from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.sorting import Parcel
 from twinledger.client.private_series.transport import SegmentTransport
+from twinledger.client.private_series.trusted import trusted_answers
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
@@ -23,6 +24,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.segments.files import pack
 from twinledger.v1.private_series_pb2 import CommitSegment
+from twinledger.v1.write_terms_pb2 import FindSegmentRequest, FindSegmentResponse
 
 Send: TypeAlias = Callable[[WritePlan, Iterator[float]], Awaitable[object]]
 """Commits a plan as ``delivery.journal.commit`` does, with the one lifetime that it is given."""
@@ -88,6 +90,25 @@ async def require_sure(
     ):
         transaction.deliveries.leave_open()
         raise OutcomeUnknown(transaction, "its rejection is not proven")
+
+
+async def is_committed(
+    writer: Writer, segment: CommitSegment, transaction_id: bytes, after_height: int
+) -> bool:
+    """Returns whether a transaction that was signed after a height has added a segment by now."""
+    request = FindSegmentRequest(
+        collection=segment.collection,
+        day=segment.day,
+        transaction_id=transaction_id,
+        after_height=after_height,
+    )
+    answers = await trusted_answers(
+        writer.session,
+        lambda node, seconds: node.segments.FindSegment(request, timeout=seconds),
+        FindSegmentResponse.SerializeToString,
+        None,
+    )
+    return answers[0].is_committed
 
 
 def _packed(parcel: Parcel) -> tuple[CommitSegment, bytes]:

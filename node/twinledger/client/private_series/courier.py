@@ -22,14 +22,14 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.readers import left_out
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.binding import Binder, bind_operations
+from twinledger.client.private_series.binding import Binder, bind_operations, notes_of
 from twinledger.client.private_series.choosing import Chooser
 from twinledger.client.private_series.committing import ATTEMPTS_MAX, commit_parcels
-from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.private_series.sorting import WEIGHT_MAX, Parcel, Refusal, Sorter
 from twinledger.client.private_series.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.client.reading.single_node import read_consortium
-from twinledger.inputs.findings import Finding, Weight
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 
@@ -47,7 +47,7 @@ class PrivateCourier:
 
     Attributes:
         terms: What it knows of their series.
-        runs: Samples to send, checked as for a public series, at most one run for each series.
+        runs: Samples to send, checked as public ones are. No two share an hour of a series.
         parcels: Those that are sorted. The first may be in flight.
         refused: Those that will not be sent. The caller empties it.
         binds: The operations that `check` found necessary.
@@ -106,7 +106,7 @@ class PrivateCourier:
         if sorter.refused and self._is_strict:
             raise sorter.refused[0].error
         needed = {it: new for it, new in sorter.needed.items() if it not in self._failures}
-        self.binds = bind_operations(needed, self.terms, self.chooser)
+        self.binds = bind_operations(needed, self.terms)
         self._binder = Binder(self._writer, self._seconds)
         await self._binder.plan(self.binds)
         failures = self._failures | self._binder.failures
@@ -131,20 +131,7 @@ class PrivateCourier:
             raise error
 
     async def _notes_of_bindings(self) -> list[Finding]:
-        notes, session = [], self._writer.session
-        for each in (it.bind_series for it in self.binds):
-            for series in each.series:
-                terms, subject = (
-                    self.terms.twins[each.twin_id].series[series],
-                    f"{each.twin_id}'s {series}",
-                )
-                if each.reopens:
-                    text = f"{subject} was erased. It takes samples again, for"
-                    text += f" {audience(each.readers, each.keep_days)}."
-                    notes.append(Finding(Code.SERIES_ERASED, text, twin=each.twin_id))
-                elif terms.has_public and not terms.bindings:
-                    text = f"{subject} becomes private. Its earlier samples stay public for ever."
-                    notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
+        notes, session = notes_of(self.binds, self.terms), self._writer.session
         if self._seen_height:
             notes += await left_out(session, self.binds[:1], self._member, self._seconds)
         return notes
@@ -200,6 +187,12 @@ class PrivateCourier:
         for _ in parcels:
             self.parcels.popleft()
         return True
+
+    def put_off(self) -> list[Run]:
+        """Takes the first parcel out, with all others of its collection; returns their samples."""
+        parcels, first = self.parcels, self.parcels[0].binding.collection
+        self.parcels = deque(each for each in parcels if each.binding.collection != first)
+        return [run for each in parcels if each.binding.collection == first for run in each.runs]
 
     def left(self) -> list[Run]:
         """Empties the queue, and returns its samples. Those of one hour keep their order."""

@@ -76,7 +76,7 @@ class _Period(NamedTuple):
 
 
 class Sorter:
-    """Sorts the runs of one flush, of which a series has at most one.
+    """Sorts the runs of one flush.
 
     Attributes:
         refused: What cannot be sent.

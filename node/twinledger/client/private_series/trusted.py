@@ -23,6 +23,7 @@ from twinledger.ledger.errors import Code, LedgerError
 
 _Answer = TypeVar("_Answer")
 
+_OF_ONE_NODE: Final = RETRYABLE | {Code.NOT_A_READER}
 _SPARED_SECONDS: Final = 15.0
 """How long a node that has failed is asked last."""
 
@@ -56,7 +57,7 @@ async def trusted_answers(
                 answer = await call(node, min(ATTEMPT_SECONDS, patience.remaining / 2))
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 failures.append(_failure(session, node, error))
-                if session.is_own(node.endpoint) and failures[-1].code not in RETRYABLE:
+                if session.is_own(node.endpoint) and failures[-1].code not in _OF_ONE_NODE:
                     raise failures[-1] from None
                 continue
             if session.is_own(node.endpoint):
@@ -65,7 +66,7 @@ async def trusted_answers(
             alike[session.nodes.owner(node)] = answer
             if len(alike) >= session.nodes.needed:
                 return [*alike.values()]
-        if votes or not failures:
+        if not failures or (votes and failures[0].code is not Code.NOT_A_READER):
             detail = "too few members' nodes agree on who may get the samples"
             failures.insert(0, LedgerError(Code.CONNECTION_LOST, detail))
         if not await patience.pause(failures):

@@ -71,6 +71,11 @@ class SeriesTerms:
         """The current binding, or else the one that was current last."""
         return max(reversed(self.bindings), key=lambda each: each.to_us, default=None)
 
+    @property
+    def is_erased(self) -> bool:
+        """Whether its present owner has erased it, and has not bound it again."""
+        return bool((latest := self.latest) and latest.erased and not latest.sold)
+
     def gone(self, time_us: int, after_height: int = 0) -> list[range]:
         """Returns the periods that have expired at a time, or were erased above a height."""
         periods = []

@@ -11,7 +11,7 @@ an unmarked one is compared too, with those whose acknowledgement may not have r
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NoReturn
 
 from twinledger.client import Value
@@ -112,6 +112,15 @@ class _Deliveries:
             case [int(count), earlier] if earlier == digest and self.count - count < _REMEMBERED:
                 return message.redelivered or count in self._unconfirmed
         return False
+
+
+def confirmed_digests(outbox: Outbox, keys: Iterable[str]) -> Iterator[str]:
+    """Yields those marks that have the digest of a message which the broker will not repeat."""
+    confirmed = int(str(outbox.mark(_CONFIRMED) or 0))
+    for key in (each for each in keys if each.removeprefix("mqtt/").isdecimal()):
+        match outbox.mark(key):
+            case [int(count), bytes()] if count < confirmed:
+                yield key
 
 
 class Intake:
@@ -225,6 +234,10 @@ class Intake:
             if each.is_bare()
         ):
             errors.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(message.payload.decode())))
+        if errors and (
+            self._outbox.has_private_series or any(it.is_private() for it, _ in mappings)
+        ):
+            errors = [*map(_without_value, errors)]
         self._note_problems(message, errors)
         return items
 
@@ -319,6 +332,13 @@ def _is_twin_id(text: str) -> bool:
     except LedgerError:
         return False
     return True
+
+
+def _without_value(error: LedgerError) -> LedgerError:
+    if error.detail.endswith(" is not a number"):
+        return LedgerError(error.code, "the value is not a number")
+    is_quoted = error.code in (Code.NUMBER_AMBIGUOUS, Code.BAD_VALUE, Code.SAMPLE_TOO_LARGE)
+    return LedgerError(error.code) if is_quoted else error
 
 
 def _with_advice(error: LedgerError) -> LedgerError:

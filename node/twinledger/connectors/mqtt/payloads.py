@@ -118,7 +118,8 @@ def reading_of(
     unit = _at(entry, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
     if not isinstance(unit, str):
         raise _unreadable(f"its unit at {mapping.unit_at} is not a text")
-    return Reading(*series, time_us, value, Kind.SAMPLE if mapping.series else Kind.PROPERTY, unit)
+    kind = Kind.SAMPLE if mapping.series else Kind.PROPERTY
+    return Reading(*series, time_us, value, kind, unit, mapping.readers, mapping.keep)
 
 
 def answer_of(twin_id: str, content: Any) -> Answer:

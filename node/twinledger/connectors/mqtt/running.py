@@ -13,7 +13,7 @@ from twinledger.client import Identity, connect
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
-from twinledger.connectors.mqtt.intake import Intake
+from twinledger.connectors.mqtt.intake import Intake, confirmed_digests
 from twinledger.connectors.mqtt.publishing import Publisher, require_features
 from twinledger.connectors.mqtt.session import Session, open_session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
@@ -49,6 +49,9 @@ class _MappedOutbox(Outbox):
     def _is_untyped(self, row: Row, /) -> bool:
         return row.kind != Kind.ANSWER and self._is_bare(row.kind, row.twin, row.name)
 
+    def _telling_marks(self) -> dict[str, bytes]:
+        return {key: self._marks[key] for key in confirmed_digests(self, self._marks)}
+
     def _has_bare_mapping(self, kind: str, twin_id: str, path: str) -> bool:
         twin, name = twin_name(twin_id), path_name(path)
         return any(
@@ -80,6 +83,10 @@ async def run(
         max_age_seconds=settings.outbox.max_age_seconds,
         one_by_one=settings.outbox.one_by_one,
         public=settings.outbox.public,
+        readers=settings.outbox.readers,
+        keep=settings.outbox.keep,
+        copies=settings.outbox.copies,
+        ignore_rules=settings.outbox.ignore_rules,
         on_problem=on_problem,
     )
     async with outbox:

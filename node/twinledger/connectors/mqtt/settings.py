@@ -14,6 +14,7 @@ from pydantic import (
     model_validator,
 )
 
+from twinledger.client.internal.writing import Privacy
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
 from twinledger.inputs.unit_names import unit_named
@@ -109,7 +110,26 @@ class BrokerSection(Section):
         return self
 
 
-class OutboxSection(Section):
+class _WithReaders(Section):
+    """The keys that make series private."""
+
+    readers: tuple[str, ...] | None = None
+    keep: str | None = None
+
+    def is_private(self) -> bool:
+        """Returns whether one of them is given."""
+        return self.readers is not None or self.keep is not None
+
+    @model_validator(mode="after")
+    def _check_readers(self) -> Self:
+        try:
+            Privacy.of(self.readers, self.keep)
+        except LedgerError as error:
+            raise ValueError(error.message) from error
+        return self
+
+
+class OutboxSection(_WithReaders):
     """The file in which readings wait for the ledger."""
 
     file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
@@ -118,6 +138,8 @@ class OutboxSection(Section):
     one_by_one: bool = False
     public: bool = False
     inherit_from: str = ""
+    copies: int = Field(default=0, ge=0, le=32)
+    ignore_rules: bool = False
 
 
 class MetricsSection(Section):
@@ -126,7 +148,7 @@ class MetricsSection(Section):
     listen: Address | None = None
 
 
-class ReadingMapping(Section):
+class ReadingMapping(_WithReaders):
     """A mapping from topics to a series or a property. Keys that end in `_at` are JSON paths."""
 
     topic: Topic
@@ -230,6 +252,12 @@ class Settings(Section):
     def _check(self) -> Self:
         if not self.readings and not self.publish:
             raise ValueError("there is neither [[readings]] nor [[publish]]")
+        for each in self.readings:
+            if each.property and (each.is_private() or self.outbox.is_private()):
+                raise ValueError(
+                    f"every member would see the property {each.property}; give readers and keep"
+                    " only to the mappings of series"
+                )
         for own in self.outgoing:
             for other in self.incoming:
                 if overlap(own.filter, other.filter):

@@ -48,6 +48,7 @@ class BlindRules:
         self._visibility, self._state = visibility, visibility.state
         self._member = visibility.reader.member
         self._definitions: dict[str, Definition] = {}
+        self._created: dict[str, str] = {}
         self._twins_left = _TWINS_MAX
 
     def answer(self, request: pb.FindBlindRulesRequest) -> pb.FindBlindRulesResponse:
@@ -73,6 +74,8 @@ class BlindRules:
                 is_staff and self._has_rules and it.set_private_model.readers
             ):
                 yield from self._of_model(fleet_name(it.set_private_model.model))
+            case "create_twin":
+                self._created[it.create_twin.twin_id] = it.create_twin.model
             case "add_rule":
                 added = read_definition(it.add_rule.definition)
                 version = records.version_name(f"{self._member}/{added.name}", it.add_rule.version)
@@ -142,6 +145,23 @@ class BlindRules:
             for version, series in (it for it in self._of_twin(twin) if it[1] in message.series):
                 if any(decide(caller, it, series_leaf_key(series)).allowed for it in Permission):
                     yield version, series
+        elif (model := self._created.get(message.twin_id)) is not None:
+            for version, member in (
+                () if find_default(self._state, self._member, model) else self._accepted
+            ):
+                if member == self._member and self._is_in_scope(message.twin_id, model, version):
+                    yield from (it for it in self._reads(version, _OWN) if it[1] in message.series)
+
+    @cached_property
+    def _accepted(self) -> list[tuple[str, str]]:
+        """The versions in force, each with a member that has accepted it."""
+        accepted = []
+        for key, raw in self._state.scan(records.ACCEPTANCES):
+            rule, _, member = key.removeprefix(records.ACCEPTANCES).decode().rpartition("/")
+            accepted.append(
+                (records.version_name(rule, records.Acceptance.decode(raw).version), member)
+            )
+        return [each for each in accepted if is_in_force(self._state, each[0])]
 
     def _of_model(self, name: str) -> _Reads:
         """Covers future twins too. With too many twins, it names each rule that might read one."""
@@ -150,14 +170,11 @@ class BlindRules:
         for twin in self._listed(TWINS):
             if twin.owner == self._member and self._is_a(twin.model, name):
                 yield from self._of_twin(twin)
-        for key, raw in [*self._state.scan(records.ACCEPTANCES)]:
-            rule, _, member = key.removeprefix(records.ACCEPTANCES).decode().rpartition("/")
-            version = records.version_name(rule, records.Acceptance.decode(raw).version)
-            if is_in_force(self._state, version):
-                if member == self._member and self._is_a(self._model_of(version), name):
-                    yield from self._reads(version, _OWN)
-                if not self._twins_left:
-                    yield from self._reads(version, None)
+        for version, member in self._accepted:
+            if member == self._member and self._is_a(self._model_of(version), name):
+                yield from self._reads(version, _OWN)
+            if not self._twins_left:
+                yield from self._reads(version, None)
 
     def _model_of(self, version: str) -> str:
         """Returns the model of a rule's scope; for a twin of another member, nothing."""
@@ -178,13 +195,16 @@ class BlindRules:
             twins += self._listed(TWINS) if state.keys_after(PRIVATE_MODELS, b"", 1) else ()
         for twin in twins:
             for along, source in self._around(twin) if related else [(_OWN, twin)]:
-                if source.owner == self._member and self._is_in_scope(source, sort, scope):
+                if source.owner == self._member and self._is_in_scope(
+                    source.twin_id, source.model, version
+                ):
                     yield from (
                         it for it in self._reads(version, along) if self._is_private(twin, it[1])
                     )
 
-    def _is_in_scope(self, twin: TwinRecord, sort: str, scope: str) -> bool:
+    def _is_in_scope(self, twin_id: str, model: str, version: str) -> bool:
+        sort, _, scope = self._definition(version).scope.partition("/")
         if sort == "family":
-            model = find_model(self._state, twin.model)
-            return bool(model and model.descends_from(scope))
-        return scope == (twin.twin_id if sort == "twin" else twin.model)
+            compiled = find_model(self._state, model)
+            return bool(compiled and compiled.descends_from(scope))
+        return scope == (twin_id if sort == "twin" else model)

@@ -14,7 +14,7 @@ from twinledger.node.segments.reading.excerpts import read_excerpt
 from twinledger.node.segments.reading.latest import LatestSearch, RuledOut
 from twinledger.node.segments.reading.source import SeriesReads
 from twinledger.node.services.blind_rules import BlindRules
-from twinledger.node.services.write_terms import WriteTerms
+from twinledger.node.services.write_terms import WriteTerms, is_committed
 from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1 import write_terms_pb2
 
@@ -56,6 +56,17 @@ class SegmentService:
             caller.sender,
             lambda it: WriteTerms(it, request, caller.record, caller.now_us()).answer(),
         )
+
+    @rpc(Audience.PER_CALLER, FIELDS)
+    async def find_segment(
+        self, request: write_terms_pb2.FindSegmentRequest, caller: Caller
+    ) -> write_terms_pb2.FindSegmentResponse:
+        """Returns whether a transaction has added a segment."""
+        await self.holdings.fresh()
+        answer = await self.holdings.check(
+            caller.sender, lambda it: is_committed(it, self.segments.held, request)
+        )
+        return write_terms_pb2.FindSegmentResponse(is_committed=answer)
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     async def find_blind_rules(

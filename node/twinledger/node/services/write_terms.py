@@ -9,6 +9,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.node.segments.held import HeldSegments
 from twinledger.segments.judge import expiries_us
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.access import KEEPERS
@@ -18,6 +19,7 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.private.bindings import SeriesBinding, find_private_series, find_private_twin
 from twinledger.twins.private.collections import changes, find_collection
+from twinledger.twins.private.days import find_day
 from twinledger.twins.private.defaults import find_default
 from twinledger.twins.private.terms import fleet_changed, terms_before
 from twinledger.twins.reading import find_twin
@@ -197,3 +199,14 @@ class _Twin:
             )
             for each in self._asked.authors
         )
+
+
+def is_committed(state: ChainReader, held: HeldSegments, request: pb.FindSegmentRequest) -> bool:
+    """Returns whether a day has a segment of a transaction. Raises as `held.entries`."""
+    record = find_day(state, request.collection, request.day)
+    if record is None or record.height <= request.after_height:
+        return False
+    if state.receipts_from <= request.after_height and not state.location(request.transaction_id):
+        return False
+    entries = held.entries(state, request.collection, request.day)
+    return any(each.origin.transaction_id == request.transaction_id for each in entries)

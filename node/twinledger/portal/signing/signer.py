@@ -37,7 +37,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import access_log
-from twinledger.portal.signing.actions import Action
+from twinledger.portal.signing.actions import Action, has_segment
 from twinledger.portal.signing.actions.patches import NothingToChange
 from twinledger.portal.signing.clients import Clients
 from twinledger.portal.signing.drafts import Draft, deciding
@@ -108,6 +108,7 @@ class _ActorSender(Sender):
         """`journal` gets each such transaction."""
         super().__init__(session_of(ledger), like=sender_of(ledger))
         self._actor, self._journal, self._confirmed = actor, journal, confirmed
+        self._ledger = ledger
         self.transaction: SignedTransaction | None = None
 
     async def sign(
@@ -122,6 +123,14 @@ class _ActorSender(Sender):
         if is_deciding:
             self.transaction = transaction
         return transaction
+
+    async def commit(
+        self, operations: Sequence[Operation], timeout_seconds: float | None = None
+    ) -> TransactionReceipt:
+        # A repetition must not take the binding that samples need for those samples.
+        if self._journal and all(each.HasField("bind_series") for each in operations):
+            return await _ActorSender(self._ledger, self._actor).commit(operations, timeout_seconds)
+        return await super().commit(operations, timeout_seconds)
 
     async def submit(
         self, transaction: SignedTransaction, *terms: Any, **named: Any
@@ -164,7 +173,7 @@ class Signer:
             with redirected(warnings.setdefault), consenting(*action.consent):
                 meant = tuple(deciding(await action.build(ledger, True)))
                 plan, simulation = WritePlan(meant), None
-                if action.trial is None:
+                if action.trial is None and not has_segment(meant):
                     plan = await ledger.plan(*meant)
                     simulation = await _simulated(ledger, plan)
         plan = replace(plan, findings=tuple(warnings), meant=meant)

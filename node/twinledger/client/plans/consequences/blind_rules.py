@@ -1,6 +1,6 @@
 """Stops a write after which a rule would read a private series, whose samples it never sees."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from twinledger.client.connection.session import Session
@@ -13,6 +13,7 @@ from twinledger.client.sending.consent import current_consent
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb
+from twinledger.v1.operation_pb2 import CreateTwin
 
 _EXAMINED: Final = ("bind_series", "set_private_model", "accept_rule", "add_rule")
 _PARTIAL: Final = "There are too many twins to tell of each whether a rule reads a private series."
@@ -25,21 +26,29 @@ async def examine(
     if not await has_private_series(session):
         return [], None
     # Any other operation may hold a private value.
-    examined = [each for each in operations if each.WhichOneof("kind") in _EXAMINED]
+    created = (each.create_twin for each in operations if each.HasField("create_twin"))
+    examined = [_creation(each.twin_id, each.model) for each in created]
+    examined += [each for each in operations if each.WhichOneof("kind") in _EXAMINED]
     answer = await _ask(session, examined, seconds)
     error = _error(answer.rules) if answer.rules and not current_consent().ignore_rules else None
     return _notes(answer), error
 
 
 async def of_bindings(
-    session: Session, bindings: Sequence[Operation], seconds: float | None
+    session: Session, bindings: Sequence[Operation], new: Mapping[str, str], seconds: float | None
 ) -> dict[tuple[str, str], LedgerError]:
-    """Returns that error for each series of some `bind_series`."""
+    """Returns that error for each series of some `bind_series`. `new` has future twins' models."""
+    twin_ids = sorted({each.bind_series.twin_id for each in bindings} & new.keys())
+    bindings = [*(_creation(each, new[each]) for each in twin_ids), *bindings]
     answer = await _ask(session, bindings, seconds)
     warn(_notes(answer), may_raise=False)
     rules = () if current_consent().ignore_rules else answer.rules
     series = [(bindings[it.operation].bind_series.twin_id, it.series) for it in rules]
     return dict.fromkeys(series, _error(rules))
+
+
+def _creation(twin_id: str, model: str) -> Operation:
+    return Operation(create_twin=CreateTwin(twin_id=twin_id, model=model))
 
 
 async def _ask(

@@ -10,7 +10,7 @@ from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_lack, faults
 from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS, needs_of
 from twinledger.client.plans.consequences.rulebook import Standing
-from twinledger.client.plans.consequences.terms import kept_content
+from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.records.rules import RuleVersion
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.catalogue.steps import Step
@@ -80,6 +80,7 @@ def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> I
     twin, rules = after.twins[new.id], after.book.binding(new)
     if old.owner != new.owner:
         yield from kept_content(new.id, twin.contents, new.owner)
+        yield from kept_series(new.id, twin.private_series, new.owner)
     if (old.owner, old.model) != (new.owner, new.model):
         both = before.book.binding(old), rules
         definitions = ({name: it.definition for name, it in each.items()} for each in both)

@@ -36,6 +36,7 @@ class TwinState:
         latest_us: The time of each of those samples.
         writers: The identity that recorded each of them.
         contents: Its private values and files that are not erased.
+        private_series: The names of its private series.
         hides_parts: Whether it has values or relationships that the caller may not read.
         hides_policy: Whether its policy has entries that the caller may not see.
         is_written: Whether the transaction writes to it, so that the ledger tests each `require`.
@@ -50,6 +51,7 @@ class TwinState:
     writers: Mapping[str, str] = field(default_factory=dict)
     links: Links = field(default_factory=dict)
     contents: Sequence[Content] = ()
+    private_series: Sequence[str] = ()
     is_new: bool = False
     is_retired: bool = False
     hides_parts: bool = False

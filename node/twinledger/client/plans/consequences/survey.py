@@ -158,6 +158,7 @@ class Survey:
                     {path: name for path, it in series.items() for name in it.origin.authors[:1]},
                     rule_rights.links_of(twin),
                     [each for each in twin.contents if not each.erased],
+                    [each.name for each in twin.private_series],
                     is_retired=twin.retired,
                     hides_parts=twin.partial,
                     hides_policy=policy.partial,

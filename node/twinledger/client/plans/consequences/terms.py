@@ -36,6 +36,17 @@ def kept_content(twin_id: str, contents: Sequence[Content], buyer: str) -> Itera
         yield Finding("CONTENT_STAYS", text, twin=twin_id)
 
 
+def kept_series(twin_id: str, series: Sequence[str], buyer: str) -> Iterator[Finding]:
+    """Yields what a sale does to a twin's private series, if it has any."""
+    if series:
+        text = (
+            f"The private samples of {twin_id} so far ({some(series)}) keep their readers, and the"
+            f" sale does not add {buyer}. New ones stay private: for {buyer} alone, unless it names"
+            " readers or has made the model private. To hand over the past, export it."
+        )
+        yield Finding("SERIES_STAYS", text, twin=twin_id)
+
+
 def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
     """Yields a sentence for each thing that an owner may not expect of a member's rule."""
     second = read_definition(definition).second

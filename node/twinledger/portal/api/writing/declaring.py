@@ -54,6 +54,15 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
         _SUBJECTS,
         "Keep it private, for your member and these subjects, such as `member:maker`.",
     ),
+    "keep": (_TEXT, "Keep the samples private, and destroy them after such as `30d` or `10y`."),
+    "copies": (
+        {"type": "integer"},
+        "How many members' nodes must have private samples; 2 if not given.",
+    ),
+    "ignore_rules": (
+        {"type": "boolean", "default": False},
+        "Go on although a rule reads a series that is or becomes private, and will not see it.",
+    ),
     "public": (
         {"type": "boolean", "default": False},
         "Record it for every member and for ever, though it has the name of a private property.",

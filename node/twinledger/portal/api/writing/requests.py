@@ -14,8 +14,9 @@ from typing import Final, TypeVar, TypeVarTuple
 from fastapi import Request
 
 from twinledger.client import Wait
-from twinledger.client.internal.writing import Consent
+from twinledger.client.internal.writing import Consent, Privacy
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.json_form import refuse
@@ -122,6 +123,14 @@ class Write:
     def observed_at(self) -> int | None:
         """The time at which the values were observed."""
         return time_us_of("observed_at", self.request.query_params.get("observed_at"))
+
+    @property
+    def privacy(self) -> Privacy:
+        """The readers, the retention and the copies of samples."""
+        query = self.request.query_params
+        if (copies := query.get("copies", "0")) not in map(str, range(READERS_MAX + 1)):
+            refuse("copies", f"expected 1 to {READERS_MAX}")
+        return Privacy.of(self.subjects("readers"), query.get("keep"), int(copies))
 
     def subjects(self, name: str) -> list[str] | None:
         """Returns a parameter of `LISTS`; None if it is absent."""

@@ -108,10 +108,22 @@ async def unrelate_twins(write: Write, _body: bytes) -> Response:
     "POST /twins/{twin}/samples/{path:path}",
     tuple[bodies.NewSample, ...],
     [{"time": "2025-01-01T08:00Z", "value": 12.5}],
-    options=[IF_MATCH, "ask", "public", "allow_commands"],
+    options=[
+        IF_MATCH,
+        "ask",
+        "readers",
+        "keep",
+        "copies",
+        "public",
+        "allow_commands",
+        "ignore_rules",
+    ],
 )
 async def record_samples(write: Write, body: tuple[bodies.NewSample, ...]) -> Response:
-    """Records one sample of a series, or a list of them in one transaction."""
+    """Records one sample of a series, or a list of them in one transaction.
+
+    With `readers` the series becomes private. A private series stays so without them.
+    """
     return await _change(write, await write.built(_recording, write, body))
 
 
@@ -124,7 +136,9 @@ def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
         for time_us, each in zip(times_us, body, strict=True)
     ]
     by_series = {escape_path(write.request.path_params["path"]): samples}
-    return twins.record(write.twin_id, by_series, expected_version=write.expected_version)
+    return twins.record(
+        write.twin_id, by_series, expected_version=write.expected_version, privacy=write.privacy
+    )
 
 
 @write_route(
@@ -226,7 +240,10 @@ async def vote(write: Write, body: bodies.NewVote) -> Response:
 
 
 @write_route(
-    "POST /rules/{member}/{name}/accept", bodies.Accepting, {"version": 1}, options=["ask"]
+    "POST /rules/{member}/{name}/accept",
+    bodies.Accepting,
+    {"version": 1},
+    options=["ask", "ignore_rules"],
 )
 async def accept_rule(write: Write, body: bodies.Accepting) -> Response:
     """Binds your member's twins by a version of a rule."""

@@ -80,6 +80,9 @@ OPTIONS: Final = {
     "correct": _Option("Reason to correct conflicting readings"),
     "skip_refused": _Option("Skip refused rows", "", _YES),
     "create_missing": _Option("Create missing twins", "", _YES),
+    "for": _Option("Keep the readings private, for", "member:insurer, member:maker"),
+    "keep": _Option("Keep private readings for", "30d or 10y"),
+    "ignore_rules": _Option("Make series private that rules read", "", _YES),
     "public": _Option("Publish private names", "", _YES),
     "allow_commands": _Option("Let old readings command machines", "", _YES),
 }
@@ -174,6 +177,9 @@ def choices_of(texts: forms.Fields) -> Choices:
         skip_refused=texts.get("skip_refused") == "yes",
         create_missing=texts.get("create_missing") == "yes",
         reason=forms.one_line(texts.get("correct", "")),
+        readers=tuple(texts.get("for", "").replace(",", " ").split()) or None,
+        keep=texts.get("keep", "").strip() or None,
+        ignore_rules=texts.get("ignore_rules") == "yes",
         public=texts.get("public") == "yes",
         allow_commands=texts.get("allow_commands") == "yes",
     )

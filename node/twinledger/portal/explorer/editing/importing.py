@@ -48,6 +48,7 @@ _ADVICE: Final = {
 _DECIDING: Final = {
     Code.IMPORT_REFUSED: ["skip_refused"],
     Code.IMPORT_CONFLICT: ["on_conflict", "correct"],
+    Code.RULE_READS_SERIES: ["ignore_rules"],
     Code.OLD_SAMPLES_WOULD_COMMAND: ["allow_commands"],
 }
 

@@ -1,8 +1,8 @@
 """The things that a person or an application can ask the mirror to sign.
 
-An action takes effect by one transaction, apart from the recounts that a correction needs. This
-module has the general ones; `twins` and `patches` (with `merging`) change twins, and
-`agreements` answers other members.
+An action takes effect by one transaction, apart from the recounts that a correction needs and the
+binding of a private series. This module has the general ones; `twins` and `patches` (with
+`merging`) change twins, and `agreements` answers other members.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.client.internal.reading import EXPIRES_SECONDS, AskingTerms
-from twinledger.client.internal.writing import NO_CONSENT, Asker, Consent, writer_of
+from twinledger.client.internal.writing import NO_CONSENT, Asker, Consent, not_approvable, writer_of
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -54,8 +54,11 @@ def ask_approval(
     terms = AskingTerms(reason, tuple(approvers), expires_seconds)
     dry = replace(terms, dry_run=True)
 
-    def changes(ledger: Ledger) -> Awaitable[Sequence[Operation]]:
-        return action.recounted(ledger) if action.recounted else action.build(ledger, True)
+    async def changes(ledger: Ledger) -> Sequence[Operation]:
+        built = await (action.recounted(ledger) if action.recounted else action.build(ledger, True))
+        if has_segment(built):
+            raise not_approvable("it would hold samples of a private series")
+        return built
 
     async def build(ledger: Ledger, _is_draft: bool) -> Sequence[Operation]:
         return (await Asker(writer_of(ledger), dry).transaction(await changes(ledger)))[0]
@@ -67,6 +70,11 @@ def ask_approval(
         return (await Asker(writer_of(ledger), dry).ask(await changes(ledger))).preview.simulation
 
     return Action(build, send, trial, consent=action.consent)
+
+
+def has_segment(operations: Sequence[Operation]) -> bool:
+    """Returns whether operations stand for private samples, which no node can try out."""
+    return any(each.HasField("commit_segment") for each in operations)
 
 
 def present(receipt: TransactionReceipt | None) -> TransactionReceipt:

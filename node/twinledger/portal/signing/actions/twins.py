@@ -20,10 +20,14 @@ from twinledger.client import (
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads, in_order_for_rules, overlap
 from twinledger.client.internal.writing import (
+    AS_BOUND,
     Pairs,
+    Privacy,
+    PrivateWrite,
     SeriesCorrector,
     Wanted,
     from_message,
+    has_private_series,
     samples_by_series,
     transferring,
     writer_of,
@@ -142,16 +146,44 @@ def relate(
 
 
 def record(
-    twin_id: str, samples: Mapping[str, Pairs], *, expected_version: int | None = None
+    twin_id: str,
+    samples: Mapping[str, Pairs],
+    *,
+    expected_version: int | None = None,
+    privacy: Privacy = AS_BOUND,
 ) -> Action:
     """Records samples in one transaction, sorted by time if a rule needs that."""
     given = samples_by_series(samples)
 
-    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        ordered = await in_order_for_rules(session_of(ledger), twin_id, given, None)
-        return [operations.record(twin_id, ordered, expected_version=expected_version)]
+    async def private(ledger: Ledger) -> PrivateWrite | None:
+        """A request may come from a gateway, so it never begins an erased series again."""
+        if not (privacy.is_asked or await has_private_series(session_of(ledger))):
+            return None
+        writes = [
+            await PrivateWrite.of(writer_of(ledger), twin_id, it, privacy, may_reopen=False)
+            for it in given
+        ]
+        if any(writes) and (expected_version is not None or writes[1:]):
+            detail = "a private series is written alone, and without a condition on the version"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return next(iter(writes), None)
 
-    return Action(build)
+    async def public(ledger: Ledger) -> Operation:
+        ordered = await in_order_for_rules(session_of(ledger), twin_id, given, None)
+        return operations.record(twin_id, ordered, expected_version=expected_version)
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        if write := await private(ledger):
+            return (await write.check(given[write.terms.name], dry_run=True)).operations
+        return [await public(ledger)]
+
+    async def send(ledger: Ledger) -> TransactionReceipt:
+        if write := await private(ledger):
+            await write.check(given[write.terms.name])
+            return (await write.send(together=True))[0]
+        return await ledger.submit(await public(ledger))
+
+    return Action(build, send)
 
 
 def correct(

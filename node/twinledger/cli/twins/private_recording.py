@@ -1,0 +1,43 @@
+"""The part of `twin record` for a series that is private, or is to become so."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from twinledger.cli.shell.asking.options import refuse_to_ask
+from twinledger.client import Ledger, Samples
+from twinledger.client.internal import writing
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.writing import Privacy, audience, has_private_series, writer_of
+
+if TYPE_CHECKING:
+    from twinledger.client.internal.writing import PrivateWrite
+
+
+class Readership(NamedTuple):
+    """Who gets some samples, and how long they are kept; 0 is for ever."""
+
+    readers: Sequence[str]
+    keep_days: int
+
+    def __str__(self) -> str:
+        return audience(*self)
+
+
+async def private_write(
+    ledger: Ledger, twin_id: str, series: str, privacy: Privacy
+) -> "PrivateWrite | None":
+    """Returns None if the samples are public."""
+    if not (privacy.is_asked or await has_private_series(session_of(ledger))):
+        return None
+    write = await writing.PrivateWrite.of(
+        writer_of(ledger), twin_id, series, privacy, may_reopen=True
+    )
+    if write:
+        refuse_to_ask("it would hold samples of a private series")
+    return write
+
+
+async def readership(write: "PrivateWrite", samples: Samples, *, dry_run: bool) -> list[Readership]:
+    """Checks samples, warns, and returns who would get them."""
+    bindings = (await write.check(samples, dry_run=dry_run)).bindings if samples else []
+    return [Readership(each.readers, each.keep_days) for each in bindings]

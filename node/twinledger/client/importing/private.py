@@ -1,0 +1,174 @@
+"""Plans the private series of an import: which they are, their readers, and what they have.
+
+Their values stay in this process until they are staged. So no simulation or rehearsal sees them.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from twinledger.client.connection.warning import redirected
+from twinledger.client.delivery.dividing import Series
+from twinledger.client.delivery.loads import Run
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.spool import Hour
+from twinledger.client.importing.staging import StagedSeries
+from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.binding import Binder, bind_operations, notes_of
+from twinledger.client.private_series.choosing import Chooser
+from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.sorting import Sorter
+from twinledger.client.private_series.write_terms import Binding, KnownTerms, SeriesTerms, by_twin
+from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
+from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.samples import Samples, checked_samples
+from twinledger.client.series_reads import SeriesReader
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
+from twinledger.twins.content.rights import holders_of
+from twinledger.twins.fleets import fleet_name
+from twinledger.twins.private.collections import EVERY_MEMBER, collection_id
+from twinledger.twins.private.defaults import decode_private_models, private_models_key
+
+_LISTED_MAX: Final = 8
+_NO_MODELS: Final = defaultdict[str, None](lambda: None)
+"""The comparison has fitted each value, to the model that its twin will have by then."""
+
+
+class Held(NamedTuple):
+    """What a series has in some hours.
+
+    Attributes:
+        by_hour: Its samples, by the start of their hour.
+        former: Those that corrections have taken out.
+        unseen: The periods that may have further samples.
+    """
+
+    by_hour: dict[int, list[tuple[int, Any]]]
+    former: FormerSamples
+    unseen: list[range]
+
+
+def unseen_periods(samples: Samples) -> list[range]:
+    """Returns the gaps of a read in which recording a sample again could count it twice."""
+    return [range(it.from_us, it.to_us) for it in samples.gaps if it.kind in ("private", "missing")]
+
+
+class PrivatePlan:
+    """The private series of one comparison. It lists them in `Staging.private`."""
+
+    def __init__(self, writer: Writer, comparison: Comparison, seconds: float | None) -> None:
+        self._writer, self._comparison, self._seconds = writer, comparison, seconds
+        self._staging, self._member = comparison.staging, member_of(writer.sender.signer().identity)
+        self._known = KnownTerms(writer.session, seconds, writer.sender.co_authors, binds=True)
+        self._needed: dict[Series, Binding] = {}
+        self._counts = Counter[tuple[tuple[str, ...], int]]()
+
+    async def find(self, asked: Privacy) -> None:
+        """Decides which series are private, after the twins were compared."""
+        staging = self._staging
+        await self._known.refresh(by_twin(staging.series))
+        staging.seen_height = staging.seen_height or self._known.height
+        await self._foresee(self._comparison.models.keys() - self._comparison.existing.keys())
+        for key, series in staging.series.items():
+            terms, privacy = self._terms(series), asked
+            # The readers in a file are those of its time. They never overrule the ledger.
+            if series.readers is not None and not terms.is_private:
+                readers = asked.readers or (() if terms.restricted else series.readers)
+                keep_days = series.keep_days if asked.keep_days is None else asked.keep_days
+                privacy = Privacy.of(readers, None, asked.copies)._replace(keep_days=keep_days)
+            if privacy.is_asked or terms.is_private:
+                staging.private[key] = privacy._replace(readers=privacy.readers or ())
+
+    async def _foresee(self, twin_ids: Collection[str]) -> None:
+        """Gives the twins that the import creates the terms that they will have."""
+        raw = twin_ids and await self._writer.reads.state_record(private_models_key(self._member))
+        defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
+        for twin_id in self._known.twins.keys() & twin_ids:
+            model, series = self._comparison.model_of(twin_id), self._known.twins[twin_id].series
+            names = [fleet_name(self._comparison.models[twin_id])]
+            names += [each for each in defaults if model and model.compiled.is_a(each)]
+            default = next((defaults[each] for each in names if each in defaults), None)
+            readers, days = (default.readers, default.keep_days) if default else ((), 0)
+            for name, terms in series.items():
+                if terms.next and terms.next.refusal == Code.TWIN_NOT_FOUND:
+                    new = terms.next._replace(owner=self._member, readers=readers, keep_days=days)
+                    new = new._replace(
+                        collection=collection_id(new.owner, readers, days), refusal=""
+                    )
+                    series[name] = replace(terms, is_private=bool(default), next=new, manages=True)
+
+    def _terms(self, series: StagedSeries) -> SeriesTerms:
+        return self._known.twins[series.twin_id].series[series.path]
+
+    def is_bound(self, series: StagedSeries) -> bool:
+        """Returns whether a series may have private samples."""
+        return bool(self._terms(series).bindings)
+
+    async def held(self, series: StagedSeries, hours: list[Hour]) -> Held:
+        """Reads a bound series in the span of some sorted hours."""
+        span = range(hours[0].times_us[0], hours[-1].times_us[-1] + 1)
+        reader = SeriesReader(self._writer.session, self._writer.reads, series.twin_id, series.path)
+        bounds = Timestamp(span.start), Timestamp(span.stop)
+        try:
+            with redirected(lambda _: None):
+                samples = await reader.samples(*bounds)
+                former = former_samples(await reader.corrections(*bounds))
+        except LedgerError as error:
+            if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
+                raise
+            return Held({}, FormerSamples(), [span] * (error.code is Code.SERIES_IS_PRIVATE))
+        by_hour = defaultdict[int, list[tuple[int, Any]]](list)
+        for sample in samples:
+            by_hour[hour_of(sample[0])].append(sample)
+        return Held(by_hour, former, unseen_periods(samples))
+
+    def refusals(
+        self, series: StagedSeries, hours: Iterable[Hour]
+    ) -> list[tuple[Run, LedgerError]]:
+        """Returns the new samples that would not count. Their sources are their indexes."""
+        key = series.twin_id, series.path
+        chooser = Chooser(
+            self._staging.private[key],
+            self._member,
+            self._known.subjects,
+            self._staging.seen_height,
+        )
+        sorter = Sorter(self._known, chooser, _NO_MODELS)
+        sorter.add(Run(*key, checked_samples(*it[:2]), range(len(it.lines))) for it in hours)
+        self._needed |= sorter.needed
+        self._comparison.warnings += (
+            sorter.notes if len(self._comparison.warnings) < _LISTED_MAX else ()
+        )
+        for it in sorter.parcels():
+            self._counts[it.binding.readers, it.binding.keep_days] += sum(
+                len(run.sources) for run in it.runs
+            )
+        return [*sorter.refused]
+
+    async def conclude(self, members: Collection[str]) -> None:
+        """Says who gets the samples, and stops the plan if a series cannot be bound."""
+        comparison, binds = self._comparison, bind_operations(self._needed, self._known)
+        for terms, count in self._counts.most_common():
+            comparison.notes.append(
+                f"private, for {audience(*terms)}: {count:,} of the new samples"
+            )
+        if self._counts:
+            comparison.notes.append(
+                "every member sees the twins, their relationships and the names of their series"
+            )
+        comparison.warnings += notes_of(binds, self._known)[:_LISTED_MAX]
+        binder = Binder(self._writer, self._seconds)
+        new = {
+            it: model for it, model in comparison.models.items() if it not in comparison.existing
+        }
+        await binder.plan(binds, new)
+        if not (binder.failures or new):
+            await binder.try_out()
+        comparison.stop = comparison.stop or next(iter(binder.failures.values()), None)
+        readers = {it for each in self._needed.values() for it in each.readers} - {EVERY_MEMBER}
+        if unknown := sorted(holders_of(readers).difference(members)):
+            step = "Name other readers with --for. Nothing was recorded."
+            comparison.stop = LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)

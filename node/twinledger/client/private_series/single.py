@@ -1,0 +1,81 @@
+"""The samples of one series in one command or request: checked as a whole, and then sent."""
+
+from collections.abc import Iterator
+from typing import NamedTuple, Self
+
+from twinledger.client.connection.warning import warn
+from twinledger.client.delivery.loads import Run
+from twinledger.client.operations import Operation
+from twinledger.client.plans.plan import WritePlan
+from twinledger.client.plans.times import time_warning
+from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.committing import submit_surely
+from twinledger.client.private_series.courier import PrivateCourier
+from twinledger.client.private_series.privacy import Privacy
+from twinledger.client.private_series.write_terms import Binding, SeriesTerms
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.samples import Samples
+from twinledger.client.wire import to_message
+from twinledger.inputs.positions import check_positions
+from twinledger.ledger import names
+from twinledger.ledger.values import from_wire
+from twinledger.v1.private_series_pb2 import CommitSegment
+
+
+class Outlook(NamedTuple):
+    """What a write would do.
+
+    Attributes:
+        operations: Its operations. The segments have neither root nor file.
+        bindings: One for each collection that gets samples.
+    """
+
+    operations: list[Operation]
+    bindings: list[Binding]
+
+
+class PrivateWrite:
+    """One write to a series that is private, or is to become so."""
+
+    def __init__(self, writer: Writer, courier: PrivateCourier, twin_id: str, series: str) -> None:
+        self._writer, self._courier, self._names = writer, courier, (twin_id, series)
+        self.receipts: list[TransactionReceipt] = []
+        self.terms: SeriesTerms = courier.terms.twins[twin_id].series[series]
+
+    @classmethod
+    async def of(
+        cls, writer: Writer, twin_id: str, series: str, privacy: Privacy, *, may_reopen: bool
+    ) -> Self | None:
+        """Returns None if the samples are public. Without readers the ledger needs protocol 3."""
+        wanted = {
+            str(names.twin_id(twin_id)): [names.path(series, writer.session.limits.max_path_depth)]
+        }
+        courier = PrivateCourier(
+            writer, privacy, None, seen_height=None if may_reopen else 0, is_strict=True
+        )
+        return None if await courier.public_among(wanted) else cls(writer, courier, twin_id, series)
+
+    async def check(self, samples: Samples, *, dry_run: bool = False) -> Outlook:
+        """Raises unless all of one or more samples would count. No value leaves this process."""
+        for value in (each for each in samples.values if type(each) in (list, dict)):
+            check_positions(from_wire(to_message(value), self._writer.session.limits))
+        self._courier.left()
+        self._courier.runs = [Run(*self._names, samples, ())]
+        parcels = [*(await self._courier.check()).parcels()]
+        subject = self._names[0], f"telemetry/{self._names[1]}"
+        warn(filter(None, [time_warning(subject, samples.times_us, ())]))
+        if dry_run:
+            await self._courier.try_out()
+        segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
+        operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
+        return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
+
+    async def send(self, *, together: bool = False) -> list[TransactionReceipt]:
+        """Sends the samples of the last `check`; if `together`, in one transaction."""
+
+        async def send(_runs: object, plan: WritePlan, lifetimes: Iterator[float]) -> None:
+            transaction = await self._writer.sender.sign(plan.operations, (), next(lifetimes))
+            self.receipts.append(await submit_surely(self._writer, None, transaction))
+
+        await self._courier.deliver(send, together=together)
+        return self.receipts

@@ -1,0 +1,113 @@
+"""Tells an outbox's private rows from the others, and destroys those that the ledger has erased.
+
+Only trusted terms decide that a reading is erased or has expired, never a node's refusal.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import Final
+
+from twinledger.client.internal.writing import (
+    KnownTerms,
+    Privacy,
+    PrivateCourier,
+    Writer,
+    by_twin,
+    has_private_series,
+    private_among,
+)
+from twinledger.connectors.private_table import Series
+from twinledger.connectors.problems import Problems
+from twinledger.connectors.readings import Kind, Row
+from twinledger.connectors.store import OnDisk, Store
+from twinledger.ledger.errors import Code, LedgerError
+
+_SWEEP_SECONDS: Final = 30.0
+_COURIERS_MAX: Final = 1_024
+_ERASED: Final = "erased readings"
+_ERASED_STEP: Final = (
+    "They were destroyed. Stop their source, or have the twin's owner record a sample and name its"
+    " readers."
+)
+
+
+class PrivateRows:
+    """The private rows of one store, for one connection.
+
+    Attributes:
+        courier: Returns the courier of the rows that were queued with some readers.
+    """
+
+    def __init__(
+        self, writer: Writer, store: Store, on_disk: OnDisk, problems: Problems, copies: int
+    ) -> None:
+        self._session, self._store = writer.session, store
+        self._on_disk, self._problems = on_disk, problems
+        self._terms = KnownTerms(writer.session, None)
+        self._swept: dict[Series, list[range]] = {}
+        self._sweep_at = 0.0
+        self.courier: Callable[[Privacy], PrivateCourier] = lru_cache(_COURIERS_MAX)(
+            lambda privacy: PrivateCourier(writer, privacy._replace(copies=copies), None)
+        )
+
+    async def split(self, rows: list[Row]) -> tuple[list[Row], dict[Privacy, list[Row]]]:
+        """Returns the public rows, and the private ones by their readers."""
+        table = self._store.private
+        if rows and await has_private_series(self._session):
+            await self._learn({row[1:3] for row in rows if row.kind == Kind.SAMPLE})
+        if not table.series:
+            return rows, {}
+        public, private = list[Row](), dict[Privacy, list[Row]]()
+        for row in rows:
+            privacy = table.privacy_of(row)
+            (public if privacy is None else private.setdefault(privacy, [])).append(row)
+        return public, private
+
+    async def _learn(self, series: Iterable[Series]) -> None:
+        unknown = [each for each in series if each not in self._store.private.series]
+        if unknown and (private := await private_among(self._session, unknown, None)):
+            await self._on_disk(self._store.make_private, private)
+
+    async def without_gone(self, rows: Sequence[Row], terms: KnownTerms) -> list[Row]:
+        """Destroys those of some rows that are erased or have expired, and returns the others."""
+        gone, kept, erased = _gone(terms, {row[1:3] for row in rows}), list[Row](), list[Row]()
+        for row in rows:
+            is_gone = gone and any(row.time_us in each for each in gone.get(row[1:3], ()))
+            (erased if is_gone else kept).append(row)
+        if erased:
+            await self._on_disk(self._store.destroy, erased)
+            self._report(len(erased), erased[-1].subject)
+        return kept
+
+    async def sweep(self, marks: Callable[[], Mapping[str, bytes]]) -> None:
+        """Now and then does that to the whole file, and to the `marks` that could tell a value."""
+        if time.monotonic() < self._sweep_at:
+            return
+        store = self._store
+        if (store.status.rejected or store.private.series) and await has_private_series(
+            self._session
+        ):
+            await self._learn(await self._on_disk(store.rejected_series))
+            series = await self._on_disk(store.private_series)
+            await self._terms.refresh(by_twin(series))
+            gone = _gone(self._terms, series)
+            if new := {key: each for key, each in gone.items() if self._swept.get(key) != each}:
+                for twin_id, name in new:
+                    self._problems.resolve(Row(Kind.SAMPLE, twin_id, name, 0, b"").subject)
+                await self._on_disk(store.note, self._problems.open)
+                if count := await self._on_disk(store.erase, new, marks()):
+                    self._report(count, "readings that waited or were set aside")
+            self._swept = gone
+            self._problems.resolve(_ERASED, quiet_seconds=2 * _SWEEP_SECONDS)
+        self._sweep_at = time.monotonic() + _SWEEP_SECONDS
+
+    def _report(self, count: int, detail: str) -> None:
+        error = LedgerError(Code.SERIES_ERASED, detail, next_step=_ERASED_STEP)
+        self._problems.report(_ERASED, error, count)
+
+
+def _gone(terms: KnownTerms, series: Iterable[Series]) -> dict[Series, list[range]]:
+    of_series = {it: terms.twins[it[0]].series[it[1]] for it in series}
+    periods = {each: each.gone(terms.time_us) for each in set(of_series.values())}
+    return {key: periods[each] for key, each in of_series.items() if periods[each]}

@@ -1,0 +1,123 @@
+"""The part of an outbox's file that says which readings are private, and for whom.
+
+A file gets it with its first private reading. That raises its version, so a release that would send
+such a reading in public cannot open it.
+"""
+
+import json
+import sqlite3
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple, TypeAlias
+
+from twinledger.client.internal.writing import Privacy
+from twinledger.connectors.readings import Kind, Row
+from twinledger.files.migration import Migration, Progress
+
+Series: TypeAlias = tuple[str, str]
+"""A twin's id and the name of one of its series."""
+
+STAYS_PRIVATE: Final = Privacy(())
+"""For the readers that the ledger has, or else for no other member than the twin's owner."""
+IS_GONE: Final = """kind = 'sample' AND EXISTS (
+    SELECT 1 FROM gone WHERE of_twin = twin AND of_name = name AND time_us BETWEEN first AND last
+)"""
+"""The condition for the rows that `PrivateTable.choose` has chosen."""
+
+
+def _create(database: sqlite3.Connection, _progress: Progress) -> None:
+    database.execute(
+        "CREATE TABLE private (id INTEGER PRIMARY KEY, twin TEXT, name TEXT, spans TEXT)"
+    )
+    # A digest lets anybody test guesses of its reading, so an erasure must find it.
+    database.execute("ALTER TABLE seen ADD COLUMN series INTEGER")
+    database.execute("ALTER TABLE seen ADD COLUMN time_us INTEGER")
+
+
+MIGRATION: Final = Migration("it notes which readings are private", _create, is_optional=True)
+
+
+class _Entry(NamedTuple):
+    id: int
+    spans: list[tuple[int, Privacy]]
+    """Each holds for the rows above an id."""
+
+
+class PrivateTable:
+    """The private series of one file. Its methods that write run in a step of the store.
+
+    Attributes:
+        series: Its content. Any thread may look a series up.
+    """
+
+    def __init__(self, database: sqlite3.Connection) -> None:
+        self._database = database
+        self.series: dict[Series, _Entry] = {}
+
+    def load(self) -> None:
+        """Reads the table."""
+        self._database.execute("PRAGMA secure_delete = ON")
+        self.series = {
+            (twin, name): _Entry(number, [_span(*each) for each in json.loads(spans)])
+            for number, twin, name, spans in self._database.execute("SELECT * FROM private")
+        }
+
+    def privacy_of(self, row: Row) -> Privacy | None:
+        """Returns the readers with which a row was queued; None unless it is private."""
+        entry = self.series.get(row[1:3]) if row.kind == Kind.SAMPLE else None
+        return entry and next(it for after, it in reversed(entry.spans) if row.id > after)
+
+    def note(self, series: Series, privacy: Privacy, after_id: int) -> None:
+        """Notes the readers of the rows above an id. A series' first hold for its earlier rows."""
+        if (entry := self.series.get(series)) is None:
+            self._put(series, None, [(0, privacy)])
+        elif entry.spans[-1][1] != privacy:
+            (first_id,) = self._database.execute("SELECT min(id) FROM queue").fetchone()
+            spans = [*entry.spans, (after_id, privacy)]
+            while first_id and spans[1:] and spans[1][0] < first_id:
+                spans[:2] = [(0, spans[1][1])]
+            self._put(series, entry.id, spans)
+
+    def note_seen(self, rows: Iterable[Row]) -> None:
+        """Ties the digests of private rows to their series and times."""
+        values = ((self.series[row[1:3]].id, row.time_us, row.digest) for row in rows)
+        self._database.executemany(
+            "UPDATE seen SET series = ?, time_us = ? WHERE digest = ?", values
+        )
+
+    def use_latest(self) -> None:
+        """Gives all rows of a series its latest readers, so that a retry can mend wrong ones."""
+        for series, entry in [it for it in self.series.items() if it[1].spans[1:]]:
+            self._put(series, entry.id, [(0, entry.spans[-1][1])])
+
+    def _put(self, series: Series, number: int | None, spans: list[tuple[int, Privacy]]) -> None:
+        text = json.dumps([(after, it.readers, it.keep_days) for after, it in spans])
+        put = "INSERT OR REPLACE INTO private VALUES (?, ?, ?, ?)"
+        cursor = self._database.execute(put, (number, *series, text))
+        self.series[series] = _Entry(cursor.lastrowid or 0, spans)
+
+    def choose(self, gone: Mapping[Series, Iterable[range]]) -> None:
+        """Destroys the digests of some periods, and lets `IS_GONE` find their rows."""
+        execute = self._database.execute
+        execute("DROP TABLE IF EXISTS gone")
+        execute("CREATE TEMP TABLE gone (number INTEGER, of_twin TEXT, of_name TEXT, first, last)")
+        periods = [(self.series[key].id, *key, it[0], it[-1]) for key in gone for it in gone[key]]
+        self._database.executemany("INSERT INTO gone VALUES (?, ?, ?, ?, ?)", periods)
+        execute("CREATE INDEX gone_numbers ON gone (number)")
+        execute("CREATE INDEX gone_names ON gone (of_twin, of_name)")
+        execute("""DELETE FROM seen WHERE EXISTS (
+            SELECT 1 FROM gone WHERE number = series AND time_us BETWEEN first AND last
+        )""")
+
+    def prune(self) -> None:
+        """Forgets the series of which the file has nothing, since a publisher can invent any."""
+        query = """SELECT twin, name FROM private
+            WHERE id NOT IN (SELECT series FROM seen WHERE series NOT NULL)
+            EXCEPT SELECT twin, name FROM queue EXCEPT SELECT twin, name FROM rejected"""
+        for series in self._database.execute(query).fetchall():
+            self._database.execute(
+                "DELETE FROM private WHERE id = ?", (self.series.pop(series).id,)
+            )
+
+
+def _span(after_id: int, readers: list[str], keep_days: int | None) -> tuple[int, Privacy]:
+    return after_id, Privacy(tuple(readers), keep_days)
