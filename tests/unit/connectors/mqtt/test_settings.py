@@ -31,6 +31,8 @@ def test_files_lie_beside_the_settings_and_covered_filters_are_left_out(tmp_path
     ("rest", "complaint"),
     [
         ("", "neither"),
+        (mapping("a", 'keep = "5h"'), "keep is like"),
+        (mapping("a", "readers = []").replace("series", "property"), "every member would see"),
         (mapping("a", twin="{x}"), "readings.0: the topic has no part {x}"),
         (mapping("a", twin="a "), "'a '"),
         (mapping("a", 'unit = "blips"'), "readings.0.unit: 'blips' is no unit"),

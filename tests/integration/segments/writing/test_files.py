@@ -1,0 +1,73 @@
+"""`twin record` and imports bring files into private series, repeatably."""
+
+import pytest
+
+from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
+from tests.support.cli.commands import invoke
+from twinledger.client import Code
+from twinledger.client import operations as op
+from twinledger.client.sending.sender import Sender
+
+
+@pytest.fixture
+def table(tmp_path):
+    def write(*pulses):
+        rows = (f"2025-03-0{day}T08:00Z,{each}\n" for day, each in enumerate(pulses, 1))
+        (tmp_path / "day.csv").write_text("time,pulse\n" + "".join(rows))
+        return str(tmp_path / "day.csv")
+
+    return write
+
+
+@pytest.fixture(autouse=True)
+def _no_sample_is_simulated(monkeypatch):
+    simulate = Sender.simulate
+
+    def checked(sender, operations, *terms, **options):
+        assert not {"record", "correct_samples"} & {it.WhichOneof("kind") for it in operations}
+        return simulate(sender, operations, *terms, **options)
+
+    monkeypatch.setattr(Sender, "simulate", checked)
+
+
+def test_the_command_records_what_is_missing_and_says_for_whom(site, clinic, twin, table):
+    def record(*words):
+        return invoke(
+            "twin", "record", twin, "pulse", *words, "--profile", str(site.profile_file())
+        ).output
+
+    named = "--for", "member:insurer", "--keep", "99y"
+    assert "Would record 1 sample" in record("--csv", table(61), *named, "--dry-run")
+    assert not readers(clinic, twin)
+    assert "for member:clinic, member:insurer, kept for 36,160 days" in record(
+        "--csv", table(61), *named
+    )
+    assert "Skipped 1 sample" in record("--csv", table(61, 62))
+    assert "Private" in record("63")
+    assert values(clinic, twin) == [61, 62, 63]
+
+
+def test_an_import_resumes_and_never_undoes_an_erasure_after_its_plan(clinic, table):
+    plan = clinic.imports.plan(table(61), twin="cot", readers=["all"])
+    assert "private, for all, member:clinic: 1 of" in str(plan)
+    clinic.imports.run(plan)
+    assert clinic.imports.load(table(61, 62), twin="cot").recorded.samples == 1
+    assert values(clinic, "cot") == [61, 62]
+    plan = clinic.imports.plan(table(61, 62, 63), twin="cot", readers=["all"])
+    clinic.submit(op.erase_series("cot", ["pulse"]))
+    with refused(Code.IMPORT_REFUSED, "erased"):
+        clinic.imports.run(plan)
+
+
+def test_a_new_twin_of_a_private_model_is_imported_in_private(site, clinic, table):
+    clinic.submit(op.set_private_model("Crib", ["all", "member:clinic"]))
+    site.client("clinic/gateway").imports.load(table(61), twin="crib", model="Crib")
+    assert readers(clinic, "crib") == {"pulse": ("all", "member:clinic")}
+
+
+def test_an_import_with_readers_stops_at_properties_and_unknown_members(clinic, table, tmp_path):
+    (tmp_path / "people.csv").write_text("id,name\nperson-1,Ada\n")
+    with refused(Code.BAD_REQUEST, "would see the properties"):
+        clinic.imports.load(tmp_path / "people.csv", id="id", readers=INSURER)
+    with refused(Code.MEMBER_NOT_FOUND):
+        clinic.imports.load(table(61), twin="person-1", readers=["member:nobody"])

@@ -1,0 +1,121 @@
+"""An outbox keeps private readings private, delivers each once, and destroys erased ones."""
+
+import asyncio
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from tests.integration.segments.writing.looking import (
+    BOTH,
+    INSURER,
+    SECRET,
+    readers,
+    refused,
+    values,
+)
+from twinledger.client import Code, LedgerError
+from twinledger.client import operations as op
+from twinledger.client.internal.writing import Privacy
+from twinledger.client.private_series.transport import SegmentTransport
+from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.transactions import OutcomeUnknown, read_body
+from twinledger.connectors import Kind, Outbox, Reading
+from twinledger.connectors.store import Store
+
+GATEWAY = "clinic/gateway"
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "outbox"
+
+
+@pytest.fixture
+def deliver(site, path):
+    """Puts and flushes readings; returns the status, and the bytes of the files while open."""
+
+    async def run(readings, options):
+        who = {"profile": site.profile_file(GATEWAY), "identity": site.identity(GATEWAY)}
+        async with Outbox(path, **who, **options) as outbox, asyncio.timeout(60):
+            await outbox.put(readings)
+            await outbox.flush()
+            return outbox.status(), b"".join(each.read_bytes() for each in path.parent.iterdir())
+
+    return lambda *readings, **options: asyncio.run(run(readings, options))
+
+
+def queue(clinic, path, reading, named):
+    with closing(Store(path, clinic.chain_id, GATEWAY, 10**6)) as store:
+        store.add([reading.row()], {}, [named and Privacy.of(named, None)])
+    with closing(sqlite3.connect(path)) as database:
+        return database.execute("PRAGMA application_id").fetchone()[0].to_bytes(4)
+
+
+def test_a_private_reading_keeps_its_readers_and_shuts_out_earlier_releases(
+    site, clinic, twin, path, deliver
+):
+    assert queue(clinic, path, Reading(twin, "heat", site.now, 1.0), None) == b"TLO1"
+    assert queue(clinic, path, Reading(twin, "pulse", site.now, 1), INSURER) == b"TLO2"
+    status, _ = deliver(
+        Reading(twin, "pulse", site.now, 2), Reading(twin, "pulse", site.now, 3, readers=["all"])
+    )
+    assert [each.code for each in status.problems] == [Code.READERS_DIFFER]
+    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1, 2], [1.0])
+    assert readers(clinic, twin) == {"pulse": BOTH}
+    with refused(Code.BAD_REQUEST, "every member would see"):
+        deliver(Reading(twin, "name", site.now, SECRET, Kind.PROPERTY), readers=INSURER)
+
+
+def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(
+    site, clinic, twin, path, deliver
+):
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    old = [Reading(twin, "word", site.now, it) for it in (SECRET, [SECRET], f"{SECRET}!")]
+    traces = [SECRET.encode(), *(each.row().digest for each in old)]
+    _, stored = deliver(*old[:2])
+    assert all(each in stored for each in traces[:3])
+    queue(clinic, path, old[2], None)
+    clinic.submit(op.erase_series(twin, ["word"]))
+    clinic.submit(op.bind_series(twin, ["word"], BOTH, reopens=True))
+    status, stored = deliver(Reading(twin, "word", site.now, "new"))
+    assert (status.recorded, status.rejected, status.discarded) == (2, 0, 2)
+    assert not any(each in stored for each in traces)
+    assert values(clinic, twin, "word") == ["new"]
+
+
+def test_a_holder_that_is_away_delays_only_its_own_series(site, clinic, twin, deliver, monkeypatch):
+    stage, tried = SegmentTransport.stage, []
+
+    async def away_at_first(transport, message, raw, named, *terms, **options):
+        tried.append(named)
+        if len(tried) == 1:
+            raise LedgerError(Code.HOLDER_REFUSED)
+        await stage(transport, message, raw, named, *terms, **options)
+
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH), op.bind_series(twin, ["heat"], BOTH[:1]))
+    monkeypatch.setattr(SegmentTransport, "stage", away_at_first)
+    now = site.now
+    status, _ = deliver(Reading(twin, "pulse", now, 1), Reading(twin, "heat", now, 2.0))
+    assert (status.recorded, tried) == (2, [BOTH, BOTH[:1], BOTH])
+
+
+@pytest.mark.parametrize("has_arrived", [True, False])
+def test_a_transaction_that_the_nodes_forgot_counts_once(
+    site, clinic, twin, deliver, monkeypatch, has_arrived
+):
+    submit, lost = Sender.submit, []
+
+    async def forgetful(sender, transaction, *terms, **options):
+        if not lost and read_body(transaction).operations[0].HasField("commit_segment"):
+            lost.append(transaction.id)
+            if has_arrived:
+                await submit(sender, transaction, *terms, **options)
+            await asyncio.to_thread(site.advance, minutes=6)
+        if transaction.id in lost:
+            raise OutcomeUnknown(transaction)
+        return await submit(sender, transaction, *terms, **options)
+
+    monkeypatch.setattr(Sender, "submit", forgetful)
+    status, _ = deliver(Reading(twin, "pulse", site.now, 1), readers=INSURER)
+    assert (status.recorded, values(clinic, twin)) == (1, [1])

@@ -1,0 +1,211 @@
+"""A call and a batcher record for named readers, and never for others."""
+
+import asyncio
+from datetime import timedelta
+
+import pytest
+
+from tests.integration.segments.writing.looking import (
+    BOTH,
+    INSURER,
+    SECRET,
+    after_staging,
+    readers,
+    refused,
+    values,
+)
+from twinledger.client import Code, LedgerError, LedgerWarning, Permission, RecordingError, Samples
+from twinledger.client import operations as op
+from twinledger.client.internal.connection import session_of
+from twinledger.client.private_series import sorting
+from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.node.services.write_terms import WriteTerms
+
+
+def test_samples_are_stored_as_the_model_has_them_with_a_segment_for_each_day(site, clinic, twin):
+    first = (clinic.now_us // DAY_US - 2) * DAY_US
+    times = [first + HOUR_US, first + 2, first + DAY_US, first + 1]
+    samples = {"pulse": Samples(times, [1.0, 2, 3, 4]), "heat": [(first, 37)]}
+    assert len(clinic.twins.record(twin, samples, readers=INSURER, keep="10y")) == 2
+    insurer = site.client("insurer")
+    assert repr([values(insurer, twin), values(insurer, twin, "heat")]) == "[[2, 4, 1, 3], [37.0]]"
+    assert clinic.twins.get(twin).private_series[0].latest.keep_days == 3653
+
+
+def test_an_hour_that_exceeds_a_segment_keeps_its_order(clinic, twin, monkeypatch):
+    monkeypatch.setattr(sorting, "WEIGHT_MAX", 3)
+    first = clinic.now_us // HOUR_US * HOUR_US
+    samples = Samples(range(first, first + 5), range(5))
+    assert len(clinic.twins.record(twin, {"pulse": samples}, readers=[])) == 2
+    assert values(clinic, twin) == [*range(5)]
+
+
+def test_a_call_with_a_bad_sample_or_reader_binds_nothing(site, clinic, twin):
+    for code, value, age_days, options in [
+        (Code.MODEL_VIOLATION, "high", 0, {"readers": INSURER}),
+        (Code.SERIES_ERASED, 1, 3, {"keep": "1d"}),
+        (Code.BAD_REQUEST, 1, 0, {"keep": "5h"}),
+        (Code.BAD_SUBJECT, 1, 0, {"readers": ["insurer"]}),
+    ]:
+        with refused(code):
+            clinic.twins.record(
+                twin, {"pulse": [(site.now - timedelta(age_days), value)]}, **options
+            )
+    assert not readers(clinic, twin)
+
+
+def test_a_writer_who_may_not_read_and_names_nobody_writes_to_the_readers(site, clinic, twin):
+    monitor = site.client("maker/monitor")
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    with refused(Code.ACCESS_DENIED):
+        monitor.twins.record(twin, {"word": [(site.now, SECRET)]})
+    height = clinic.access.grant(twin, "identity:maker/monitor", [Permission.WRITE]).height
+    monitor.twins.record(
+        twin, {"word": [(site.now, SECRET)], "pulse": [(site.now, 1)]}, public=True
+    )
+    assert (values(clinic, twin, "word"), readers(clinic, twin)) == ([SECRET], {"word": BOTH})
+    blocks = clinic.blocks(height, clinic.linearize())
+    assert SECRET.encode() not in b"".join(raw for each in blocks for raw in each.transactions)
+
+
+def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clinic, twin):
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+
+    async def write():
+        async with site.connect() as ledger:
+            session_of(ledger).has_protocol_3 = False
+            await ledger.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 2.0)]})
+
+    asyncio.run(write())
+    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1], [2.0])
+
+
+def test_old_readers_undo_no_unsharing_that_overtakes_a_segment(site, clinic, twin, monkeypatch):
+    after_staging(monkeypatch, site, op.unshare_series(twin, ["pulse"], INSURER))
+    with pytest.warns(LedgerWarning, match="is now for member:clinic"):
+        clinic.twins.record(twin, {"pulse": [(site.now, 1)]}, readers=INSURER)
+    assert (values(clinic, twin), readers(clinic, twin)) == ([1], {"pulse": BOTH[:1]})
+    with refused(Code.READERS_DIFFER):
+        clinic.twins.record(twin, {"pulse": [(site.now, 2)]}, readers=["all"])
+
+
+def test_only_a_call_that_names_readers_after_an_erasure_begins_again(
+    site, clinic, twin, monkeypatch
+):
+    old = {"pulse": [(site.now, 1)]}
+    after_staging(monkeypatch, site, op.erase_series(twin, ["pulse"]))
+    for named in (INSURER, None):
+        with refused(Code.SERIES_ERASED):
+            clinic.twins.record(twin, old, readers=named)
+    with refused(Code.SERIES_ERASED), clinic.twins.batcher(readers=INSURER) as batcher:
+        batcher.add(twin, "pulse", 2)
+    with pytest.warns(LedgerWarning, match="was erased"):
+        clinic.twins.record(twin, {"pulse": [(site.now, 3)]}, readers=INSURER)
+    with refused(Code.SERIES_ERASED), clinic.twins.batcher(readers=INSURER) as batcher:
+        batcher.record(twin, old)
+        batcher.add(twin, "pulse", 4)
+    assert values(clinic, twin) == [3, 4]
+
+
+def test_after_a_sale_each_sample_reaches_the_readers_of_its_time(site, clinic, twin):
+    maker, gateway, before = site.client("maker"), site.client("clinic/gateway"), site.now
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    with pytest.warns(LedgerWarning, match="for maker alone"):
+        clinic.access.transfer(twin, "maker", authors=[site.identity(), site.identity("maker")])
+    maker.access.grant(twin, "identity:clinic/gateway", [Permission.WRITE])
+    with pytest.warns(LedgerWarning, match="is now for member:maker"):
+        gateway.twins.record(twin, {"pulse": [(before, 1), (site.now, 2)]}, readers=INSURER)
+    assert (values(site.client("insurer"), twin), values(maker, twin)) == ([1], [2])
+
+
+def test_a_batcher_goes_around_bad_samples_and_reads_only_changed_twins_again(
+    site, clinic, new_twin, monkeypatch
+):
+    twins, asked, answer = [new_twin(), new_twin()], [], WriteTerms.answer
+    monkeypatch.setattr(
+        WriteTerms, "answer", lambda it: asked.extend(it.request.twins) or answer(it)
+    )
+    with clinic.twins.batcher(readers=INSURER) as batcher:
+        for twin_id in (*twins, "nowhere"):
+            batcher.add(twin_id, "pulse", 1)
+        batcher.add(twins[0], "pulse", 1.5)
+        batcher.add(twins[0], "unknown", 7)
+        height = clinic.linearize()
+        with pytest.raises(RecordingError) as caught:
+            batcher.flush()
+        assert sorted(each.samples.values for each in caught.value.unrecorded) == [[1], [1.5], [7]]
+        assert clinic.linearize() == height + 2
+        asked.clear()
+        after_staging(monkeypatch, site, op.retire_twin(twins[1]))
+        for twin_id in twins:
+            batcher.add(twin_id, "pulse", 2)
+        with refused(Code.TWIN_RETIRED):
+            batcher.flush()
+    assert [each.twin_id for each in asked] == twins[1:]
+    assert [values(clinic, each) for each in twins] == [[1, 2], [1]]
+
+
+def test_a_transaction_ends_before_a_grant_and_can_be_settled_later(
+    site, clinic, twin, monkeypatch
+):
+    async def lost(_sender, transaction, **_):
+        raise OutcomeUnknown(transaction)
+
+    monitor, until_us = site.client("maker/monitor"), clinic.now_us + 240 * 10**6
+    clinic.access.grant(twin, "identity:maker/monitor", [Permission.WRITE], expires_at=until_us)
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    with monkeypatch.context() as patch, refused(Code.OUTCOME_UNKNOWN) as caught:
+        patch.setattr(Sender, "submit", lost)
+        monitor.twins.record(twin, {"pulse": [(site.now, 1)]})
+    assert (len(caught.value.uncertain), caught.value.unrecorded) == (1, ())
+    assert caught.value.transaction.expires_at_us < until_us
+    monitor.send(caught.value.transaction)
+    assert values(clinic, twin) == [1]
+
+
+def test_one_other_member_cannot_change_the_terms_while_the_own_node_is_silent(
+    site, clinic, twin, monkeypatch
+):
+    answer, calls = WriteTerms.answer, []
+
+    def unreliable(terms):
+        calls.append(result := answer(terms))
+        if len(calls) == 1:
+            raise LedgerError(Code.OVERLOADED)
+        if len(calls) == 2:
+            result.twins[0].series[0].bindings[0].readers.append("member:maker")
+        return result
+
+    async def write():
+        async with site.connect() as ledger:
+            await ledger.twins.record(twin, {"pulse": [(site.now, 1)]})
+
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    monkeypatch.setattr(WriteTerms, "answer", unreliable)
+    asyncio.run(write())
+    assert (len(calls), values(clinic, twin)) == (5, [1])
+
+
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+def test_rules_that_would_go_blind_are_named_until_that_is_confirmed(site, clinic, new_twin):
+    twin, ward, sample = new_twin("Cot"), new_twin("Ward"), {"pulse": [(site.now, 1)]}
+    clinic.twins.relate(ward, "has", twin)
+    rule = 'rule {} for model "{}" when {} > 150 then raise racing(1)'.format
+    own, related = (
+        rule("own", "Cot", "telemetry.pulse"),
+        rule("far", "Ward", 'related("has").telemetry.pulse'),
+    )
+    for each in (own, related):
+        clinic.rules.add(each, accept=True)
+    both = "clinic/far@1 reads pulse; clinic/own@1 reads pulse"
+    with refused(Code.RULE_READS_SERIES, both):
+        clinic.twins.record(twin, sample, readers=INSURER)
+    with refused(Code.RULE_READS_SERIES, both):
+        clinic.submit(op.set_private_model("Cot", BOTH))
+    clinic.twins.record(twin, sample, readers=INSURER, ignore_rules=True)
+    for each in (own, related):
+        with refused(Code.RULE_READS_SERIES, "@2 reads pulse"):
+            clinic.rules.add(each.replace("150", "160"), accept=True)
+    clinic.rules.add(own.replace("150", "160"), accept=True, ignore_rules=True)

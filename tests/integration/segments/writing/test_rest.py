@@ -1,0 +1,25 @@
+"""REST records private samples in one transaction, and once for an idempotency key."""
+
+from tests.support.mirror.rig import rig_in
+from tests.support.mirror.writing import Application
+
+TWO_DAYS = [{"time": f"2025-01-0{day}T08:00Z", "value": 61.25 + day} for day in (1, 2)]
+
+
+def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
+    with rig_in(tmp_path, str(tmp_path / "mirror.sqlite"), signs=True) as rig:
+        rig.upgrade(3)
+        erp = Application(rig, "erp")
+        twin_id = erp.twin()
+        line = f"POST /twins/{twin_id}/samples/pulse"
+        tried = erp.write(f"{line}?readers=all&dry_run=true", TWO_DAYS)["operations"]
+        assert [each["operation"] for each in tried] == ["bind_series", *["commit_segment"] * 2]
+        first, again = (
+            erp.write(f"{line}?readers=all&keep=99y", TWO_DAYS, Idempotency_Key="k") for _ in "12"
+        )
+        assert (len(first["receipt"]["events"]), again["receipt"]) == (2, first["receipt"])
+        (event,) = erp.write(line, {"value": 70.5})["receipt"]["events"]
+        assert event["kind"] == "SEGMENT_COMMITTED"
+        assert erp.refusal(f"{line}?keep=1y", {"value": 1})[1] == "READERS_DIFFER"
+        assert erp.refusal(f"{line}?ask=please", {"value": 1})[1] == "NOT_APPROVABLE"
+        assert erp.refusal(line, {"value": 1}, If_Match='"2"')[1] == "BAD_REQUEST"
