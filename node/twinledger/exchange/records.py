@@ -185,8 +185,7 @@ class SampleRun:
         former_affixes: Those with which an earlier import may have recorded the series.
         fuller_names: The names that it would have beside other sensors, with their affixes.
         sensor_affixes: Those with its sensor, if its name does not show whose series it is.
-        readers: Those of the private series that it was exported from; None if it was public.
-        keep_days: The retention of that series.
+        is_private: Whether it was exported from a private series, and must not become public.
     """
 
     file: str
@@ -205,8 +204,7 @@ class SampleRun:
     former_affixes: tuple[Affixes, ...] = field(default=(), compare=False)
     fuller_names: tuple[tuple[str, Affixes], ...] = field(default=(), compare=False)
     sensor_affixes: Affixes | None = field(default=None, compare=False)
-    readers: tuple[str, ...] | None = None
-    keep_days: int | None = None
+    is_private: bool = False
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""

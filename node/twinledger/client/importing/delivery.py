@@ -41,7 +41,6 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series import write_terms
 from twinledger.client.private_series.committing import require_sure
 from twinledger.client.private_series.courier import PrivateCourier
-from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
 from twinledger.client.records.rules import RuleFirings
@@ -204,28 +203,23 @@ class Delivery(Courier):
         await self._send_private(self._packer)
 
     async def _send_private(self, packer: SamplePacker) -> None:
-        staging, couriers = packer.staging, dict[Privacy, PrivateCourier]()
-        for runs in packer.private_flushes() if staging.private else ():
+        staging, is_strict = packer.staging, not self._skips_rejections
+        if not staging.private:
+            return
+        terms = self._writer, staging.privacy, self._timeout_seconds
+        courier = PrivateCourier(*terms, seen_height=staging.seen_height, is_strict=is_strict)
+        for runs in packer.private_flushes():
             for run in runs:
-                if (privacy := staging.private[run[:2]]) not in couriers:
-                    couriers[privacy] = PrivateCourier(
-                        self._writer,
-                        privacy,
-                        self._timeout_seconds,
-                        seen_height=staging.seen_height,
-                        is_strict=not self._skips_rejections,
-                    )
                 if cause := self._causes.get(run.twin_id):  # it may be another's twin
                     self._leave_out_run(run, cause, "")
                 else:
-                    couriers[privacy].runs.append(run)
-            for courier in (each for each in couriers.values() if each.runs):
-                await courier.public_among(write_terms.by_twin({each[:2] for each in courier.runs}))
-                await courier.check()
-                await courier.deliver(self._commit_segment)
-                for run, error in courier.refused:
-                    self._leave_out_run(run, cause_of(error), error.detail)
-                courier.refused.clear()
+                    courier.runs.append(run)
+            await courier.public_among(write_terms.by_twin({each[:2] for each in courier.runs}))
+            await courier.check()
+            await courier.deliver(self._commit_segment)
+            for run, error in courier.refused:
+                self._leave_out_run(run, cause_of(error), error.detail)
+            courier.refused.clear()
 
     async def _commit_segment(
         self, runs: Sequence[Run], plan: WritePlan, lifetimes: Iterator[float]

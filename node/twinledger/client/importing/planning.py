@@ -261,9 +261,7 @@ class Planner:
         if state.protocol_in_force >= 3:  # noqa: PLR2004
             private = private_module.PrivatePlan(self._writer, comparison, self._seconds)
             await private.find(choices.privacy)
-        elif choices.privacy.is_asked or any(
-            it.readers is not None for it in staging.series.values()
-        ):
+        elif choices.privacy.is_asked or any(it.was_private for it in staging.series.values()):
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
         if choices.privacy.is_asked and _has_properties(comparison) and not choices.public:
             comparison.stop = LedgerError(

@@ -73,14 +73,9 @@ class PrivatePlan:
         staging.seen_height = staging.seen_height or self._known.height
         await self._foresee(self._comparison.models.keys() - self._comparison.existing.keys())
         for key, series in staging.series.items():
-            terms, privacy = self._terms(series), asked
-            # The readers in a file are those of its time. They never overrule the ledger.
-            if series.readers is not None and not terms.is_private:
-                readers = asked.readers or (() if terms.restricted else series.readers)
-                keep_days = series.keep_days if asked.keep_days is None else asked.keep_days
-                privacy = Privacy.of(readers, None, asked.copies)._replace(keep_days=keep_days)
-            if privacy.is_asked or terms.is_private:
-                staging.private[key] = privacy._replace(readers=privacy.readers or ())
+            if asked.is_asked or series.was_private or self._terms(series).is_private:
+                staging.private.add(key)
+        staging.privacy = asked._replace(readers=asked.readers or ())
 
     async def _foresee(self, twin_ids: Collection[str]) -> None:
         """Gives the twins that the import creates the terms that they will have."""
@@ -131,7 +126,7 @@ class PrivatePlan:
         """Returns the new samples that would not count. Their sources are their indexes."""
         key = series.twin_id, series.path
         chooser = Chooser(
-            self._staging.private[key],
+            self._staging.privacy,
             self._member,
             self._known.subjects,
             self._staging.seen_height,

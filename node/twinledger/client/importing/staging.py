@@ -77,8 +77,7 @@ class StagedSeries:
     sensor_affixes: Affixes | None = None
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
-    readers: tuple[str, ...] | None = None
-    keep_days: int | None = None
+    was_private: bool = False
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -98,7 +97,8 @@ class Staging:
         series: The series, by twin and path.
         earlier_models: The models of their samples, where an archive tells them.
         routes: The routes of the latest comparison, by twin.
-        private: The series that it found to be private, with the readers to ask for.
+        private: The series that it found to be private.
+        privacy: The readers that it asks for.
         seen_height: The height of the first comparison. No later erasure is undone.
         files: The names of the files with samples; an `Hour` has their numbers.
         units: The unit that each of them states. A file is listed once for each of its units.
@@ -122,7 +122,8 @@ class Staging:
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.earlier_models: dict[tuple[str, str], EarlierModels] = {}
         self.routes: dict[str, Route] = {}
-        self.private: dict[tuple[str, str], Privacy] = {}
+        self.private: set[tuple[str, str]] = set()
+        self.privacy: Privacy = Privacy(())
         self.seen_height: int = 0
         self.files: list[str] = []
         self.units: list[str] = []
@@ -283,10 +284,7 @@ class Staging:
         if len(series.fuller_names) < _FULLER_NAMES_MAX:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
-        if run.readers is not None:  # of several periods, the narrowest readers count
-            earlier = run.readers if series.readers is None else series.readers
-            series.readers = tuple(each for each in earlier if each in run.readers)
-            series.keep_days = min(filter(None, [series.keep_days, run.keep_days]), default=None)
+        series.was_private |= run.is_private
         if not run.is_from_ledger:
             series.lacks_unit |= not run.unit
             series.column = series.column or run.column

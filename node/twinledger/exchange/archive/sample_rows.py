@@ -131,4 +131,4 @@ def _values(cells: Sequence[str]) -> list[Any]:
 
 def as_private(record: Record) -> Record:
     """Marks the samples of a table with `PRIVATE_COLUMNS`, so that no import makes them public."""
-    return replace(record, readers=()) if isinstance(record, SampleRun) else record
+    return replace(record, is_private=True) if isinstance(record, SampleRun) else record

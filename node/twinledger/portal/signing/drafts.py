@@ -29,6 +29,10 @@ class Draft:
     action: Action = field(repr=False)
     key: str = field(default_factory=secrets.token_hex, repr=False)
 
+    @property
+    def _is_correction(self) -> bool:
+        return [each.WhichOneof("kind") for each in self.plan.operations] == ["correct_samples"]
+
     def confirmed(self, transaction: Sequence[Operation]) -> list[Operation]:
         """Returns a transaction of the action in the form that was confirmed.
 
@@ -36,6 +40,8 @@ class Draft:
             LedgerError: CONFIRMATION_OUTDATED if the action now comes to other operations.
         """
         given = deciding(transaction)
+        if [it.commit_segment.corrects for it in given] == [True] and self._is_correction:
+            return given  # of a private sample: the action's values are in the segment
         if [*map(_fixed, given)] == [*map(_fixed, self.plan.operations)]:
             return [*transaction]
         if [*map(_fixed, given)] != [*map(_fixed, self.plan.meant)]:

@@ -26,7 +26,7 @@ def site():
         made.admit("clinic/gateway", Role.OPERATOR)
         made.admit("maker/monitor", Role.DEVICE)
         made.client().models.add(_MODEL)
-        made.client().access.grant_fleet("dtmi:clinic:Bed", "member:insurer", [Permission.READ])
+        made.client().access.grant_fleet(_MODEL["@id"], "member:insurer", [Permission.READ])
         yield made
 
 

@@ -44,7 +44,8 @@ def test_the_command_records_what_is_missing_and_says_for_whom(site, clinic, twi
     )
     assert "Skipped 1 sample" in record("--csv", table(61, 62))
     assert "Private" in record("63")
-    assert values(clinic, twin) == [61, 62, 63]
+    record("--csv", table(60), "--correct", "--reason", "misread")
+    assert values(clinic, twin) == [60, 62, 63]
 
 
 def test_an_import_resumes_and_never_undoes_an_erasure_after_its_plan(clinic, table):
@@ -63,6 +64,13 @@ def test_a_new_twin_of_a_private_model_is_imported_in_private(site, clinic, tabl
     clinic.submit(op.set_private_model("Crib", ["all", "member:clinic"]))
     site.client("clinic/gateway").imports.load(table(61), twin="crib", model="Crib")
     assert readers(clinic, "crib") == {"pulse": ("all", "member:clinic")}
+
+
+def test_an_exported_private_series_does_not_come_back_in_public(clinic, twin, tmp_path):
+    file = tmp_path / "private_samples.csv"
+    file.write_text(f"time,twin,series,private_value\n2025-03-01T08:00:00Z,{twin},pulse,61\n")
+    clinic.imports.load(file)
+    assert (readers(clinic, twin), values(clinic, twin)) == ({"pulse": BOTH[:1]}, [61])
 
 
 def test_an_import_with_readers_stops_at_properties_and_unknown_members(clinic, table, tmp_path):

@@ -109,6 +109,7 @@ def test_only_a_call_that_names_readers_after_an_erasure_begins_again(
     assert values(clinic, twin) == [3, 4]
 
 
+@pytest.mark.filterwarnings("ignore:The transfer ends a fleet rule")
 def test_after_a_sale_each_sample_reaches_the_readers_of_its_time(site, clinic, twin):
     maker, gateway, before = site.client("maker"), site.client("clinic/gateway"), site.now
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
@@ -195,7 +196,7 @@ def test_rules_that_would_go_blind_are_named_until_that_is_confirmed(site, clini
     rule = 'rule {} for model "{}" when {} > 150 then raise racing(1)'.format
     own, related = (
         rule("own", "Cot", "telemetry.pulse"),
-        rule("far", "Ward", 'related("has").telemetry.pulse'),
+        rule("far", "Ward", "related(has).telemetry.pulse"),
     )
     for each in (own, related):
         clinic.rules.add(each, accept=True)

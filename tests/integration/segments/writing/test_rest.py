@@ -20,6 +20,9 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
         assert (len(first["receipt"]["events"]), again["receipt"]) == (2, first["receipt"])
         (event,) = erp.write(line, {"value": 70.5})["receipt"]["events"]
         assert event["kind"] == "SEGMENT_COMMITTED"
+        fix = {"series": "pulse", "time": TWO_DAYS[0]["time"], "value": 60, "reason": "misread"}
+        (event,) = erp.write(f"POST /twins/{twin_id}/corrections", fix)["receipt"]["events"]
+        assert event["kind"] == "SEGMENT_COMMITTED"
         assert erp.refusal(f"{line}?keep=1y", {"value": 1})[1] == "READERS_DIFFER"
         assert erp.refusal(f"{line}?ask=please", {"value": 1})[1] == "NOT_APPROVABLE"
         assert erp.refusal(line, {"value": 1}, If_Match='"2"')[1] == "BAD_REQUEST"
