@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from twinledger.client.delivery import pipeline as pipeline_module
     from twinledger.client.delivery import window as window_module
     from twinledger.client.importing import imports as imports_module
+    from twinledger.client.private_series import transport
     from twinledger.client.private_series.reading import holder_calls
     from twinledger.client.private_series.reading import proving as private_proving
     from twinledger.client.records import evidence as evidence_records
@@ -75,6 +76,7 @@ if TYPE_CHECKING:
     from twinledger.consortium.operations import nodes
 else:
     evidence_records = deferred("twinledger.client.records.evidence")
+    transport = deferred("twinledger.client.private_series.transport")
     access_module = deferred("twinledger.client.access")
     approvals_module = deferred("twinledger.client.approvals.approvals")
     pipeline_module = deferred("twinledger.client.delivery.pipeline")
@@ -661,6 +663,11 @@ def planner_of(ledger: Ledger) -> Planner:
 def sender_of(ledger: Ledger) -> Sender:
     """Returns the sender of that path."""
     return writer_of(ledger).sender
+
+
+def transport_of(ledger: Ledger) -> "transport.SegmentTransport":
+    """Returns a client's calls about segments and seals."""
+    return transport.SegmentTransport(session_of(ledger), writer_of(ledger).reads)
 
 
 def session_of(ledger: Ledger) -> Session:

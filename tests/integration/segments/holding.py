@@ -4,7 +4,7 @@ from itertools import count
 
 from tests.support.cli.user import until
 from twinledger.client import operations
-from twinledger.client.private_series.transport import transport_of
+from twinledger.client.ledger import transport_of
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.segments.files import SEAL, pack
 from twinledger.segments.leaves import Leaf
@@ -73,13 +73,13 @@ class Ward:
     def write(self, first, **options):
         self.client.submit(self.stage(*self.segment(first), **options))
 
-    def seal(self, first, omissions=(), name="clinic"):
+    def seal(self, first, omissions=(), name="clinic", **options):
         (root, file, _), raw = pack(seal_leaves(self.leaves(first, [1]), omissions), SEAL)
         record = self.record
         number = record.seals[-1].number + 1 if record.seals else 1
         stated = {"number": number, "segments": record.segments, "digest": record.digest}
         operation = operations.seal_day(*self.day, root=root, file=file, **stated)
-        self.ledger.client(name).submit(self.stage(operation, raw, name))
+        self.ledger.client(name).submit(self.stage(operation, raw, name, **options))
 
     def answer(self, name="insurer", confirms=True):
         seal = self.record.seals[-1]

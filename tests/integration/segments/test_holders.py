@@ -40,7 +40,7 @@ def unshare(ward, twin=1):
     ward.client.submit(operations.unshare_series(ward.twins[twin], ["pulse"], ["member:insurer"]))
 
 
-def test_two_holders_have_a_staged_file_and_nobody_reads_it_before_its_commit(ward):
+def test_two_holders_have_a_staged_file_and_a_member_without_readers_has_nothing(ward):
     operation, raw = ward.segment(10)
     ward.stage(operation, raw)
     assert ward.values("clinic") == ward.values("insurer") == [10, 11, 12]
@@ -201,7 +201,7 @@ def test_a_seal_replaces_its_segments_only_on_the_word_of_a_named_mirror(ward, m
     monkeypatch.setattr(node.held, "mirrors", {"insurer/mirror"})
     ward.review("insurer")
     assert ward.values("insurer") == remaining
-    ward.seal(60)
+    ward.seal(60, copies=1)
     ward.answer()
     ward.until_it_has("insurer", [60, 61, 62])
     assert len(ward.entries("insurer")) == 3

@@ -27,5 +27,5 @@ from twinledger.client.connection.shared_streams import (
 from twinledger.client.connection.warning import redirected as redirected
 from twinledger.client.connection.warning import warn as warn
 from twinledger.client.ledger import session_of as session_of
+from twinledger.client.ledger import transport_of as transport_of
 from twinledger.client.private_series.transport import SegmentTransport as SegmentTransport
-from twinledger.client.private_series.transport import transport_of as transport_of

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from io import SEEK_END, BytesIO
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import IO, Any, Final, TypeVar
 
 import grpc.aio
 
@@ -22,9 +22,6 @@ from twinledger.twins.private.collections import EVERY_MEMBER
 from twinledger.twins.private.days import Day, Seal, SegmentEntry, chain_links
 from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1.private_series_pb2 import CommitSegment, SealDay
-
-if TYPE_CHECKING:
-    from twinledger.client.ledger import Ledger
 
 _FAULTS_OF_ONE_NODE: Final = RETRYABLE | {
     Code.CONTENT_DAMAGED,
@@ -213,11 +210,6 @@ class SegmentTransport:
                     raise failures[-1]
             if not await patience.pause(failures):
                 raise min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
-
-
-def transport_of(ledger: "Ledger") -> SegmentTransport:
-    """Returns the calls of a connected client."""
-    return SegmentTransport(ledger._session, ledger._reads)  # noqa: SLF001 - the SDK's own
 
 
 async def _upload(
