@@ -11,6 +11,8 @@ from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.causes import disclosure
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.view import View
+from twinledger.twins.private.bindings import private_series_key
+from twinledger.twins.private.contracts import series_at
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding, progress, records
 from twinledger.twins.rules.deciding import leaf_keys
@@ -130,7 +132,8 @@ def _pending(
     position = records.acceptance_position(view.state, rule, twin.owner)
     if watch.acceptance != position and not is_followed:  # the ledger will begin to count anew
         return None
-    if watch.run is None:
+    private = [private_series_key(twin.twin_id, each) for each in series_at(second.silent)]
+    if watch.run is None or any(map(view.state.get, private)):
         return None
     written_us = max((_written_us(view, twin.twin_id, each) for each in second.silent), default=0)
     time_us = due_us(second, watch.run, written_us)

@@ -34,8 +34,14 @@ from twinledger.twins.access_rules import (
     subjects_of,
 )
 from twinledger.twins.operations.exposure import path_of
+from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.private_series import manages
 from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.private import contracts
+from twinledger.twins.private.bindings import find_private_series
+from twinledger.twins.private.defaults import find_default
+from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.state_keys import series_leaf_key
@@ -44,6 +50,7 @@ from twinledger.v1.operation_pb2 import Operation
 
 _CHOICES_MAX: Final = 2_000
 """How many sets of parties are tried. Beyond that all are asked, and execution waits for enough."""
+_OF_SERIES: Final = ("bind_series", "unshare_series", "erase_series")
 _ROLES: Final[dict[str, Collection[Role]]] = {
     **dict.fromkeys(("create_twin", "register_model", "submit_evidence"), KEEPERS),
     **dict.fromkeys(("vote", "accept_rule", "disable_rule", "end_rule"), VOTERS),
@@ -166,6 +173,7 @@ def _demands(
                 )
                 continue
             yield from _twin_demands(visibility.access(twin), asker, kind, message)
+            yield from _series_demands(visibility, twin, kind, message)
             if operation.close_alarm.name in NOTICES:
                 yield from _consents(state, bindings(state, twin).versions)
             if kind == "transfer_twin" and twin_id not in transferred:
@@ -237,14 +245,59 @@ def _twin_demands(
                 yield each
 
 
+def _series_demands(
+    visibility: Visibility[SortedState], twin: TwinRecord, kind: str, message: Any
+) -> Iterator[SignOff]:
+    """Yields the demands for private series. Who asks to bind one is taken to be no mere writer."""
+    if kind not in _OF_SERIES:
+        return
+    state, access = visibility.state, visibility.access(twin)
+    guard = Guard(twin, access, (visibility.reader,), rebuilding=False)
+    owner = getattr(message, "former_owner", "") or twin.owner
+    paths = [series_leaf_key(each) for each in message.series]
+    if owner != twin.owner or not all(manages(guard, each) for each in message.series):
+        yield _demand(owner, of_admin=True)
+    if owner == twin.owner:
+        yield from access.sign_offs(Permission.ADMINISTER, *paths)
+    if kind == "bind_series":
+        yield from access.sign_offs(Permission.WRITE, *paths)
+    readings = {} if kind == "erase_series" else contracts.rules_reading(state, twin)
+    for name in filter(readings.__contains__, message.series):
+        parties = sorted({party for each in readings[name].values() for party in each})
+        for member in _agreeing(state, twin, name, parties, message):
+            if not is_removed(state, MemberName(member)):
+                yield _voter_of(member)
+
+
+def _agreeing(
+    state: SortedState, twin: TwinRecord, name: str, parties: list[str], message: Any
+) -> list[str]:
+    """Returns the members who must agree to other readers for a series that a rule reads."""
+    series, readers = find_private_series(state, twin.twin_id, name), tuple(message.readers)
+    if hasattr(message, "former_owner"):
+        owner, every = message.former_owner or twin.owner, series.bindings if series else ()
+        lists = [each.present_readers for each in every if each.owner == owner]
+        return [
+            party
+            for party in parties
+            if any(contracts.loses_reader(party, it, {*it} - {*readers}) for it in lists)
+        ]
+    default, wanted = find_default(state, twin.owner, twin.model), (readers, message.keep_days)
+    is_default = default is not None and (default.readers, default.keep_days) == wanted
+    known = None if message.reopens else series
+    agreeing = [each for each in parties if contracts.must_agree(each, known, *wanted)]
+    return agreeing if series or is_default else [twin.owner, *agreeing]
+
+
 def _rights(kind: str, message: Any) -> list[tuple[Permission, str]]:
     """Returns the permissions, with their paths, that an operation on a twin needs."""
     match kind:
         case "create_twin" | "update_twin" | "migrate_twin":
             rights = [(Permission.WRITE, path_of(each)) for each in message.changes]
             return rights + [(Permission.ADMINISTER, "")] * (kind == "migrate_twin")
-        case "record":
-            return [(Permission.WRITE, series_leaf_key(each.series)) for each in message.batches]
+        case "record" | "bind_series" | "unshare_series" | "erase_series":
+            batches = getattr(message, "batches", ())  # the others have `_series_demands`
+            return [(Permission.WRITE, series_leaf_key(each.series)) for each in batches]
         case "correct_samples":
             return [(Permission.CORRECT, series_leaf_key(message.series))]
         case "relate" | "unrelate":

@@ -58,7 +58,7 @@ from twinledger.twins.fleets import FLEETS, decode_fleet
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.models.relationships import RELATIONSHIP_TYPES
 from twinledger.twins.policy import POLICIES, Policy
-from twinledger.twins.private import bindings, collections, days, defaults, terms
+from twinledger.twins.private import bindings, collections, days, defaults, notices, terms
 from twinledger.twins.records import (
     DESCRIBED_RELATIONSHIP_FORM,
     PROPERTY_FORM,
@@ -256,6 +256,12 @@ def _count_private_record(state: StateDraft, key: bytes, _raw: bytes) -> None:
     tallies.count_private_record(state, key, 1)
 
 
+def _count_private_series(state: StateDraft, key: bytes, raw: bytes) -> None:
+    erased = bindings.erased_count(bindings.PrivateSeries.decode("", raw))
+    tallies.count_private_series(state, key, len(raw), True)
+    tallies.count_erased_bindings(state, key, erased)
+
+
 def _check_private_name(text: str) -> None:
     top, _, series = text.partition("/")
     names.path(series if top == "telemetry" else "", PATH_DEPTH_MAX)
@@ -346,7 +352,7 @@ PRIVATE_SERIES: Final = TwinLeafKind(
     form=bindings.PRIVATE_SERIES_FORM,
     read=bindings.PrivateSeries.read,
     check_name=_check_private_name,
-    count=lambda state, key, raw: tallies.count_private_series(state, key, len(raw), True),
+    count=_count_private_series,
     outside_policy="private/",
 )
 
@@ -473,6 +479,7 @@ TABLE = KindTable(
     _state_leaf(days.DAYS, Readers.NOBODY_ELSE, days.Day.decode),
     _state_leaf(terms.FORMER_TERMS, Readers.NOBODY_ELSE, terms.FormerTerms.decode),
     _state_leaf(terms.FORMER_FLEETS, Readers.NOBODY_ELSE),
+    _of_rule_and_twin(notices.UNSEEN, notices.decode_unseen),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 

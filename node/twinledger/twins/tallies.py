@@ -19,7 +19,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``private-models/MEMBER``, ``private-twins``: likewise; ``private``: the number of these;
 * ``private/ID``: the bytes of the records of a twin's private series;
 * ``private/ID/telemetry/PATH``: the private series at or below a path, which may be empty. With a
-  ``/`` appended: the one at that very path;
+  ``/`` appended: the one at that very path, and its erased bindings;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -186,8 +186,18 @@ def count_private_series(state: StateDraft, key: bytes, grown: int, is_new: bool
     twin = b"/".join(key.split(b"/")[:2])
     state.count(twin, grown)
     if is_new:
-        for path in [twin + b"/telemetry", key + b"/", key, *_folders(key)]:
+        for path in [twin + b"/telemetry", key, *_folders(key)]:
             state.count(path, 1)
+
+
+def count_erased_bindings(state: StateDraft, key: bytes, erased: int) -> None:
+    """Sets the number of erased bindings of a private series, given its state key."""
+    state.count(key + b"/", 1 + erased - state.tally(key + b"/"))
+
+
+def private_mark(state: CountedState, twin_id: str, series: str) -> int:
+    """Returns 0 for a series that is not private; else 1 more than its erased bindings."""
+    return state.tally(f"private/{twin_id}/telemetry/{series}/".encode())
 
 
 def private_bytes(state: CountedState, twin_id: str) -> int:
@@ -202,7 +212,7 @@ def private_count(state: CountedState, twin_id: str) -> int:
 
 def is_private_series(state: CountedState, twin_id: str, series: str) -> bool:
     """Returns whether a series is private."""
-    return state.tally(f"private/{twin_id}/telemetry/{series}/".encode()) > 0
+    return has_private(state) and private_mark(state, twin_id, series) > 0
 
 
 def meets_private_series(state: CountedState, twin_id: str, path: str) -> bool:

@@ -14,6 +14,7 @@ from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import Overlay
 from twinledger.twins.change import Detail
+from twinledger.twins.private import contracts
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding, records
@@ -54,6 +55,7 @@ class ActiveRule:
     """
 
     __slots__ = (
+        "_agreed_series",
         "_author",
         "_positions",
         "_relationships",
@@ -73,6 +75,7 @@ class ActiveRule:
         self._author: IdentityRecord | None = None
         self._positions: Final[dict[str, int]] = {}
         self._relationships: list[str] | None = None
+        self._agreed_series: list[tuple[str, str]] | None = None
         self.definition: Final = definition
         self.has_terms: Final[bool] = (
             definition.second is not None and definition.second.terms.binds
@@ -95,6 +98,13 @@ class ActiveRule:
         if self._relationships is None:
             self._relationships = self.definition.relationships
         return self._relationships
+
+    @property
+    def agreed_series(self) -> list[tuple[str, str]]:
+        """The series that it reads, if it has parties."""
+        if self._agreed_series is None:
+            self._agreed_series = contracts.agreed_series(self.definition)
+        return self._agreed_series
 
     @property
     def author(self) -> IdentityRecord:

@@ -15,6 +15,7 @@ from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.fleets import charged_access
 from twinledger.twins.operations.guard import rules_work
 from twinledger.twins.policy import NO_POLICY
+from twinledger.twins.private.contracts import series_at
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import (
     PROPERTY_FORM,
@@ -37,6 +38,7 @@ from twinledger.twins.rules.deciding import (
 )
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import RELATED, related_path
+from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.twins.state_keys import relationship_key
 
 _LOOKUP_WORK: Final = 5
@@ -192,7 +194,15 @@ class Inputs:
         return relationship_origin(self._state.get(key) or b"")
 
     def written_us(self, paths: tuple[str, ...]) -> int:
-        """Returns the last block time at which one of these paths was written; 0 if none was."""
+        """Returns the last block time at which one of these paths was written; 0 if none was.
+
+        A private series may be written at any time, so its silence never begins.
+        """
+        state, twin_id = self._state, self._twin.twin_id
+        if tallies.has_private(state) and any(
+            tallies.private_mark(state, twin_id, each) > 0 for each in series_at(paths)
+        ):
+            return CALENDAR_END_US
         leaves = [self._readable_leaf(path) for path in paths]
         return max([leaf.written_us() for leaf in leaves if leaf is not None], default=0)
 
@@ -248,8 +258,10 @@ class Inputs:
         """Returns the property or series with exactly this key, whoever may read it."""
         twin_id, form = self._twin.twin_id, PROPERTY_FORM
         if key.startswith(_SERIES):
-            form = SERIES_FORM
-            raw = self._state.get(f"telemetry/{twin_id}/{key[len(_SERIES) :]}".encode())
+            form, series = SERIES_FORM, key[len(_SERIES) :]
+            raw = self._state.get(f"telemetry/{twin_id}/{series}".encode())
+            if raw is not None and tallies.is_private_series(self._state, twin_id, series):
+                raw = None  # its last public sample is not its latest
         else:
             raw = self._state.get(f"property/{twin_id}/{key}".encode())
         if raw is None:

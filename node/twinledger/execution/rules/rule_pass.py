@@ -38,6 +38,7 @@ from twinledger.ledger.state import Overlay, decode_leaf
 from twinledger.ledger.values import to_wire
 from twinledger.twins import tallies
 from twinledger.twins.change import Detail
+from twinledger.twins.private.notices import unreported
 from twinledger.twins.rules import records
 from twinledger.twins.rules.deciding import (
     NOTICE_FAILED,
@@ -174,6 +175,9 @@ class RulePass:
         self, state: Overlay, twins: list[Bound], begun: dict[bytes, FanOut], details: list[Detail]
     ) -> None:
         """Runs the stages that only the second edition has."""
+        if tallies.has_private(state):
+            for bound in twins:
+                self._report_private(state, bound)
         fan_outs = [
             (bound, rule, action)
             for bound in twins
@@ -194,6 +198,17 @@ class RulePass:
             for rule in bound.rules:
                 if rule.has_terms:
                     self._notify(state, bound, rule)
+
+    def _report_private(self, state: Overlay, bound: Bound) -> None:
+        """Has each rule with parties fail once for the private series that it cannot see."""
+        self.failed_operation = bound.last_operation
+        for rule in bound.rules:
+            unseen = unreported(state, bound.twin, rule.name, rule.agreed_series, self._budget)
+            if unseen is not None:
+                unseen.store(state, bound.twin, self._context)
+                detail = f"it reads {unseen.first}, but rules see no private or erased samples"
+                self.done.record_failure(rule, bound, LedgerError(Code.RULE_ERROR, detail))
+                self._is_due = self._is_due or rule.full_name in bound.triggered
 
     def _continue(
         self,

@@ -19,15 +19,17 @@ from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database, planning_once
 from twinledger.mirror.triggers.fair_queue import FairQueue, Lane
-from twinledger.mirror.triggers.outlook import Outlooks, find_definition, needs_triggers
+from twinledger.mirror.triggers.outlook import Outlooks, find_definition, may_report, needs_triggers
 from twinledger.mirror.triggers.schedule import BATCH_MAX, ENTRIES_MAX, INTERVAL_US, Entry, Schedule
 from twinledger.mirror.triggers.state import RuleState
+from twinledger.twins import tallies
 from twinledger.twins.fleets import fleet_key
 
 SWEEP_US: Final = HOUR_US
 _CROWDED_SWEEP_US: Final = MINUTE_US
 _LAG_US_MAX: Final = 5 * SECOND_US
 _SLICE_S: Final = 0.03
+_PRIVATE_SINCE: Final = 3
 _SWEEP_PAGE: Final = 200
 _UPDATES_PAGE: Final = 10_000
 
@@ -41,7 +43,6 @@ _POSITION: Final = select(
 ).where(_blocks.height == _mirror.height)
 _NEW_VERSIONS: Final = select(_versions.rule, _versions.version).where(
     _versions.height > _AFTER,
-    _versions.kind == "when",
     _versions.rule == schema.twin_rules.c.rule,
     _versions.version > schema.twin_rules.c.withdrawn,
 )
@@ -92,7 +93,7 @@ class Finder:
     def _forget(self) -> None:
         self.schedule = Schedule(self._member, self._entries_max)
         self.height = self._updates_height = -1
-        self.is_needed = False
+        self.is_needed = self._has_private = False
         self.damage: LedgerError | None = None
         self._hash: str | None = None
         self._queue: FairQueue[str | _Sweep] = FairQueue()
@@ -165,9 +166,13 @@ class Finder:
             self._forget()
             return
         if height != self.height and not self.is_needed:
-            is_time = load_protocol(state).at(height + 1) > 1
-            is_time = is_time and self._has_rules(connection, state, self.height)
+            protocol, after = load_protocol(state).at(height + 1), self.height
+            if protocol >= _PRIVATE_SINCE and not self._has_private and tallies.has_private(state):
+                self._has_private, after = True, -1  # now older rules can be due too
+            is_time = protocol > 1 and self._has_rules(connection, state, after)
             self._updates_height = height if is_time else self._updates_height
+        elif height != self.height and not self._has_private and tallies.has_private(state):
+            self._has_private = is_time = True
         if is_time or (height != self.height and self.is_needed):
             self._take_rules(connection, state)
         if is_time:
@@ -182,7 +187,7 @@ class Finder:
     def _has_rules(self, connection: Connection, state: RuleState, after: int) -> bool:
         versions = connection.execute(_NEW_VERSIONS, {"after": after}).all()
         definitions = (find_definition(state, *each) for each in versions)
-        return any(each is not None and needs_triggers(each) for each in definitions)
+        return any(it and (needs_triggers(it) or may_report(it, state)) for it in definitions)
 
     def _take_rules(self, connection: Connection, state: RuleState) -> None:
         members = self.schedule.members = [each.name for each in load_consortium(state).members]
@@ -193,7 +198,7 @@ class Finder:
             return
         for rule, version, owner in connection.execute(_NEW_ACCEPTANCES, {"after": self.height}):
             definition = find_definition(state, rule, version)
-            if definition is not None and needs_triggers(definition):
+            if definition and (needs_triggers(definition) or may_report(definition, state)):
                 sort, _, subject = definition.scope.partition("/")
                 if sort == "twin":
                     self._queue_twin(owner, subject)

@@ -11,12 +11,15 @@ from twinledger.execution.results import JudgedState
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
 from twinledger.execution.rules.inputs import Inputs
 from twinledger.execution.rules.turn import Bound, Turn
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.triggers.deadlines import next_change_us
 from twinledger.twins import tallies
 from twinledger.twins.fleets import charged_access
+from twinledger.twins.private.contracts import agreed_series
+from twinledger.twins.private.notices import unreported
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
@@ -27,6 +30,7 @@ from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import at_rest
 from twinledger.twins.rules.progress import FanOut, find_fan_out
 from twinledger.twins.rules.watching import due_us
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 _NO_TRANSACTION: Final = TransactionId(bytes(32))
 _NO_SALT: Final = bytes(16)
@@ -57,6 +61,11 @@ def needs_triggers(definition: Definition) -> bool:
     """Returns whether a rule can ever be due."""
     second = definition.second
     return second is not None and (second.is_timed or definition.fan_out is not None)
+
+
+def may_report(definition: Definition, state: JudgedState) -> bool:
+    """Returns whether a rule can be due because a series that it reads is private."""
+    return tallies.has_private(state) and bool(agreed_series(definition))
 
 
 def find_definition(state: StateView, rule: str, version: int) -> Definition | None:
@@ -93,8 +102,27 @@ class Outlooks:
         if twin is None:
             return []
         rules = [self._book.find(self._before, each) for each in binding_rules(self._state, twin)]
-        outlooks = [self._of_rule(twin, it) for it in rules if it and needs_triggers(it.definition)]
+        outlooks = [
+            outlook
+            for rule in filter(None, rules)
+            if (outlook := self._with_report(twin, rule)) is not None
+        ]
         return [each for each in outlooks if each.at_us is not None or not twin.retired]
+
+    def _with_report(self, twin: TwinRecord, rule: ActiveRule) -> Outlook | None:
+        """Returns a rule's outlook, which is due if it has a private series to report."""
+        outlook = self._of_rule(twin, rule) if needs_triggers(rule.definition) else None
+        state, series = self._before, rule.agreed_series
+        if not series or not tallies.has_private(state):
+            return outlook
+        is_due = unreported(state, twin, rule.name, series, Budget(INT_MAX)) is not None
+        targets = {tallies.only_target(state, twin.twin_id, link) for link, _ in series if link}
+        if is_due or any(targets):
+            outlook = outlook or Outlook(twin.owner, rule.full_name, heeds_samples=False)
+            outlook.targets = tuple(sorted({*outlook.targets, *filter(None, targets)}))
+            if is_due:
+                outlook.at_us, outlook.fan_out = self._now_us, None
+        return outlook
 
     def _of_rule(self, twin: TwinRecord, rule: ActiveRule) -> Outlook:
         outlook, second = Outlook(twin.owner, rule.full_name), rule.definition.second
@@ -121,7 +149,9 @@ class Outlooks:
             outlook.at_us = now_us
             return
         if (run := turn.load_watch().run) is not None:
-            outlook.at_us = due_us(second, run, turn.written_us(False) if second.silent else 0)
+            written_us = turn.written_us(False) if second.silent else 0
+            if written_us < CALENDAR_END_US:
+                outlook.at_us = due_us(second, run, written_us)
         if (condition := rule.definition.expression).reads_now:
             read = at_rest(Inputs(state, twin, access, rule, budget).read, budget)
             change_us = self._next_change(condition, read, now_us, budget)

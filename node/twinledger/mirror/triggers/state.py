@@ -8,6 +8,7 @@ from sqlalchemy import Connection
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.database.bulk import first_row
 from twinledger.twins.fleets import FLEETS
+from twinledger.twins.private import bindings
 
 _RECORDS_CACHED: Final = 256
 _GET: Final = "SELECT value FROM records WHERE key = ?"
@@ -43,6 +44,11 @@ class RuleState:
         """Counts from the records, up to 2: a decision only tells none, one and several apart."""
         if key.startswith(FLEETS):
             return int(self.get(key) is not None)
+        if key == b"private":  # private models do not concern rules
+            return int(self.get(bindings.TWIN_COUNT_KEY) is not None)
+        if key.startswith(bindings.PRIVATE_SERIES) and key.endswith(b"/"):
+            raw = self.get(key[:-1])
+            return 1 + bindings.erased_count(bindings.PrivateSeries.decode("", raw)) if raw else 0
         if not key.startswith((b"property/", b"relationship/")):
             raise NotImplementedError(f"the tally {key!r}")
         prefix = key.removesuffix(b"/") + b"/"

@@ -14,9 +14,13 @@ from typing import Final
 from twinledger.consensus import Entry
 from twinledger.execution.results import Block
 from twinledger.ledger.names import Section
+from twinledger.v1.operation_pb2 import Operation
 
 _SECTIONS: Final = tuple(f"{each}/".encode() for each in Section)
 """The path of a private property begins with one of these. A plain change has no such text."""
+READERS: Final = (b"member:", b"identity:")
+"""An operation that makes a series or a model private has one of these."""
+MODEL_TAG: Final = Operation(set_private_model={}).SerializeToString()[:-1]
 _BLOCKS_MAX: Final = 64
 _BYTES_MAX: Final = 32 << 10
 """The most blocks and bytes that are searched. Beyond that, any path may be turning private."""
@@ -29,6 +33,8 @@ class UnexecutedPuts:
     They are searched as bytes, which is cheap. A text that is there by chance only costs a wait.
     """
 
+    marks: tuple[bytes, ...] = _SECTIONS
+    """The texts by which it knows them."""
     _blocks: deque[tuple[int, bytes]] = field(default_factory=deque)
     """The height and those transactions of each block. A replaced block stays until its height."""
     _unsearched_height: int = 0
@@ -38,9 +44,9 @@ class UnexecutedPuts:
     def logged(self, entries: Sequence[Entry], decode: Callable[[Entry], Block]) -> None:
         """Notes entries that were added to the log."""
         for entry in entries:
-            if _names_section(entry.payload):
+            if self._has_mark(entry.payload):
                 raws = decode(entry).body.transactions
-                puts = b"".join(raw for raw in raws if _names_section(raw))
+                puts = b"".join(raw for raw in raws if self._has_mark(raw))
                 if len(self._blocks) < _BLOCKS_MAX and len(self._joined) + len(puts) <= _BYTES_MAX:
                     self._blocks.append((entry.index, puts))
                     self._joined += puts
@@ -60,9 +66,8 @@ class UnexecutedPuts:
         """Their bytes, which have the twin's id and the path of each put; None if too many."""
         return None if self._unsearched_height else self._joined
 
-
-def _names_section(content: bytes) -> bool:
-    return any(each in content for each in _SECTIONS)
+    def _has_mark(self, content: bytes) -> bool:
+        return any(each in content for each in self.marks)
 
 
 @dataclass(slots=True)

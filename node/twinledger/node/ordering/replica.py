@@ -114,6 +114,7 @@ class Replica:
     """Pages for the applier; the core hands out the next after `applied`."""
     blocks: DecodedBlocks = field(default_factory=DecodedBlocks)
     arrivals: Arrivals = field(default_factory=Arrivals)
+    unexecuted_binds: UnexecutedPuts = field(default_factory=lambda: UnexecutedPuts(marks=()))
     unexecuted_puts: UnexecutedPuts = field(default_factory=UnexecutedPuts)
     contact: LeaderContact = field(init=False)
     first_index_led: int = 0
@@ -312,6 +313,7 @@ class Replica:
                 if ready.persist.entries:
                     self.arrivals.note(ready.persist.entries[0].index, self.clock.now_us())
                     self.unexecuted_puts.logged(ready.persist.entries, self.blocks.get)
+                    self.unexecuted_binds.logged(ready.persist.entries, self.blocks.get)
                 self._persists.append(ready.persist)
                 self._persist_waits.set()
             if ready.committed:

@@ -15,6 +15,8 @@ A node that lags does not know every private path. Three things make up for that
 * after a change of leader, or a sign of missed blocks, the node passes nothing on until it has
   caught up and screened its pool again;
 * the leader, which knows every committed block, screens what is forwarded.
+
+`series_screening` adds the suspects for private series.
 """
 
 import asyncio
@@ -36,10 +38,12 @@ from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account, Line
+from twinledger.node.ordering.lag import MODEL_TAG, READERS
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation, is_little
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.series_screening import SeriesScreen, exposed_in
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
@@ -74,6 +78,7 @@ _FOR_NOW: Final = frozenset(
     {Code.NO_LEADER, Code.OVERLOADED, Code.HEIGHT_NOT_REACHED, Code.STOPPING}
 )
 """The refusals of a suspect that could not be judged."""
+_OF_PATHS: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE)
 
 Refusals = dict[TransactionId, LedgerError]
 
@@ -91,6 +96,8 @@ class _WithoutContent:
 
     twins: set[TwinId] = field(default_factory=set)
     paths: dict[TwinId, set[str]] = field(default_factory=dict)
+    without_series: set[TwinId] = field(default_factory=set)
+    """What is learnt for the `SeriesScreen`."""
     _added: int = 0
 
     def has(self, value: PlainValue) -> bool:
@@ -128,16 +135,22 @@ class Screening:
     """The leadership under which the whole pool was last screened."""
     _is_screening_pool: bool = False
     _threads: Line = field(default_factory=lambda: Line(2))
+    _series: SeriesScreen = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._series = SeriesScreen(self.chain, self.pool)
+        self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
 
     async def refusals(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
         """Returns the refusals of those that would expose a value, or cannot be judged now."""
         puts = self.replica.unexecuted_puts.text
-        unknown = [each for each in prepared if not self._is_known_plain(each, puts)]
-        suspects = await self._suspects(unknown, puts, party) if unknown else []
+        doubtful, certain = self._by_doubt(prepared) if self._series.is_on else ([], prepared)
+        unknown = [each for each in certain if not self._is_known_plain(each, puts)]
+        suspects = doubtful + (await self._suspects(unknown, puts, party) if unknown else [])
         if not suspects:
             return {}
         try:
-            await self._catch_up()
+            await self._catch_up(with_proposed=bool(doubtful))
             async with self._threads.turn(party):
                 return await asyncio.to_thread(self._judge, suspects, self.replica.clock.now_us())
         except LedgerError as error:
@@ -145,12 +158,40 @@ class Screening:
                 raise
             return {_transaction(each).id: error.with_traceback(None) for each in suspects}
 
+    def _by_doubt(self, prepared: Sequence[Prepared]) -> tuple[list[Prepared], list[Prepared]]:
+        """Returns those for whose twins a series may be turning private, and the others."""
+        binds = self.replica.unexecuted_binds.text
+        if binds and MODEL_TAG in binds:
+            binds = None
+        doubtful, others = list[Prepared](), list[Prepared]()
+        for each in prepared:
+            is_doubtful = each.transaction and self._series.is_doubtful(each.transaction, binds)
+            (doubtful if is_doubtful else others).append(each)
+        return doubtful, others
+
+    def add_to_pool(self, transaction: Transaction, account: Account, reserved: int = 0) -> None:
+        """Adds a transaction that has passed all other checks, or raises POOL_FULL for now."""
+        series, it = self._series, transaction
+        if series.is_on and series.follows_own_change(it):
+            detail = "its samples must wait for an earlier transaction that may make them private"
+            raise LedgerError(Code.POOL_FULL, detail, _RETRY_AFTER_US)
+        self.pool.add(it.id, it.raw, it.expires_at_us, it.work, account, reserved)
+        if series.is_on:
+            series.pooled(it)
+
     def executed(self, execution: Execution) -> None:
         """Takes note of a stored block."""
         self.replica.unexecuted_puts.executed(execution.header.height)
         if twin_ids := tallies.twins_with_changed_content(execution.tallies):
             self._without_content.forget(twin_ids)
             self.progress = self.progress._replace(blocks=self.progress.blocks + 1)
+        if self._series.executed(execution):
+            now = self.progress
+            self.progress = Progress(now.blocks + 1, now.screenings + 1)
+            if self.pool.waiting or execution.left_over:  # screened before this block
+                self._screened_under = None
+        self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
+        self.replica.unexecuted_binds.executed(execution.header.height)
 
     def admitted(self, screened_at: Progress) -> None:
         """Has the pool screened again if its last screening overtook these transactions."""
@@ -209,6 +250,8 @@ class Screening:
         """Returns whether it is certain without the disk that a transaction is no suspect."""
         if prepared.transaction is None:
             return True
+        if self._series.is_on and not self._series.is_known_plain(prepared.transaction):
+            return False
         operations = prepared.transaction.operations
         for operation in operations:
             message = operation.kind.message
@@ -242,6 +285,7 @@ class Screening:
                 suspects = await asyncio.to_thread(read)
         if blocks == self.progress.blocks:  # or a twin may have got content since it was read
             self._without_content.update(learnt)
+            self._series.remember(learnt.without_series)
         return suspects
 
     def _is_suspect(
@@ -260,7 +304,7 @@ class Screening:
                 or (puts != b"" and _may_hold(puts, twin_id) and _may_hold(puts, _top(value)))
             ):
                 return True
-        return False
+        return self._series.is_suspect(chain, transaction, learnt.without_series)
 
     def _is_private(self, chain: ChainReader, value: PlainValue, learnt: _WithoutContent) -> bool:
         if self._without_content.has(value) or learnt.has(value):
@@ -273,11 +317,12 @@ class Screening:
             return not is_public(chain, value)
         return False
 
-    async def _catch_up(self) -> None:
+    async def _catch_up(self, *, with_proposed: bool = False) -> None:
         """Waits until this node has executed all that was acknowledged to anybody."""
         replica = self.replica
         if replica.leads:
-            height = max(replica.core.commit, replica.first_index_led)
+            newest = replica.core.last_index if with_proposed else replica.core.commit
+            height = max(newest, replica.first_index_led)
         else:
             height = await self.reads.height()
         await self.notifier.reached_within(height, _CATCH_UP_S)
@@ -302,6 +347,8 @@ class Screening:
                 judge.execute(prepared)
                 if not Receipt.decode(judge.receipts[0]).committed:
                     refusals[transaction.id] = _refusal(judge.refusals[0])
+                elif self._series.is_on and (exposed := exposed_in(state, transaction)):
+                    refusals[transaction.id] = exposed.refusal()
                 elif not transaction.salt.startswith(PUBLIC_SALT) and (
                     value := undeclared_value(state, transaction.operations)
                 ):
@@ -313,10 +360,10 @@ class Screening:
 def _refusal(rejection: Refusal) -> LedgerError:
     """Returns the refusal for a rejection, whose detail may quote a value or a hidden twin.
 
-    That of PROPERTY_IS_PRIVATE has only the path, at which the authors may write.
+    That of a private path has only the path, at which the authors may write.
     """
     code = Code(rejection.code)
-    subject = rejection.detail if code is Code.PROPERTY_IS_PRIVATE else ""
+    subject = rejection.detail if code in _OF_PATHS else ""
     return kept_out(code, rejection.failed_operation or 0, subject)
 
 

@@ -298,7 +298,7 @@ class Submission:
         prepared = await self.preparation.prepared(raws, Account(follower, follower))
         is_copy = any(map(self._waits_as_another_copy, prepared))
         await self.notifier.reached(max(committed, led) if is_copy else led)
-        refusals = list[tuple[int, LedgerError]]()
+        refusals, screened_at = list[tuple[int, LedgerError]](), self.screening.progress
         async with self._locating.following(_expiries(prepared)) as locations:
             exposing = await self.screening.refusals(_new(prepared, locations), follower)
             async for piece in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
@@ -307,10 +307,10 @@ class Submission:
                     try:
                         each = _parsed(item)
                         if (locations.get(each.id) or self._unordered(each.id)) is None:
-                            account = block.check(each)
-                            self.pool.add(each.id, each.raw, each.expires_at_us, each.work, account)
+                            self.screening.add_to_pool(each, block.check(each))
                     except LedgerError as error:
                         refusals.append((position, error.with_traceback(None)))
+                self.screening.admitted(screened_at)
         self.preparation.forget(raws[position] for position, _ in refusals)
         self.proposer.wake()
         return refusals
@@ -451,10 +451,7 @@ class Submission:
         if refusal is None:
             try:
                 account = block.check(transaction)
-                raw, reserved = transaction.raw, part if account == caller else 0
-                self.pool.add(
-                    transaction.id, raw, expires_at_us, transaction.work, account, reserved
-                )
+                self.screening.add_to_pool(transaction, account, part if account == caller else 0)
             except LedgerError as error:
                 refusal = error.with_traceback(None)
             else:

@@ -13,8 +13,11 @@ before any other fault, also for a caller who may only write there: submitting w
 import logging
 import os
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
@@ -47,6 +50,9 @@ from twinledger.twins.operations.exposure import (
     undeclared_detail,
     undeclared_value,
 )
+from twinledger.twins.operations.series_exposure import exposed_value, has_private_name
+from twinledger.twins.private.bindings import TWIN_COUNT_KEY
+from twinledger.twins.private.collections import COLLECTIONS
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
@@ -54,6 +60,9 @@ from twinledger.v1 import block_pb2, operation_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
 
 logger = logging.getLogger(__name__)
+_PRIVATE_SINCE: Final = 3
+_BOOKKEEPING: Final = (TWIN_COUNT_KEY, COLLECTIONS)
+"""Records that a change of a private twin only counts in. No outcome shows their content."""
 
 
 def simulate(
@@ -89,12 +98,21 @@ def simulate_signed(
     settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
     code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
     if settled.refusal:
+        answers = [] if is_public else [*islice(_series_nulls(transaction, visibility), 1)]
         if value := _private_null(transaction, visibility, is_public=is_public):
             path = f"{value.change.rule_path} of {value.twin_id}"
-            detail = f"a private property lies at, above or below {path}"
-            settled.refusal = Refusal(0, code, value.operation, author, detail)
+            answers.append((value.operation, f"a private property lies at, above or below {path}"))
+        if answers:
+            operation, detail = min(answers)
+            settled.refusal = Refusal(0, code, operation, author, detail)
     elif not is_public and (value := undeclared_value(visibility.state, transaction.operations)):
         raise kept_out(Code.PROPERTY_IS_PRIVATE, value.operation, undeclared_detail(value))
+    elif (transaction.protocol >= _PRIVATE_SINCE or tallies.has_private(visibility.state)) and (
+        exposed := exposed_value(
+            state, transaction.operations, authors[0].member, is_public=is_public
+        )
+    ):
+        raise exposed.refusal()
     receipt = block_pb2.Receipt()
     render_receipt(receipt, settled, visibility.reader)
     twin_ids = sorted({update.twin_id for update in judge.updates})
@@ -125,6 +143,24 @@ def _private_null(
             if (may & {Permission.READ, Permission.WRITE} or records.allowed) and not releases:
                 return value
     return None
+
+
+def _series_nulls(
+    transaction: Transaction, visibility: Visibility[ChainReader]
+) -> Iterator[tuple[int, str]]:
+    """Yields the nulls with the name of a private series. A pair of them asks about a sample."""
+    state, caller = visibility.state, visibility.reader
+    values = plain_values(transaction.operations) if tallies.has_private(state) else ()
+    nulls = [each for each in values if each.change.value is None]
+    sections = Counter((each.operation, each.change.path) for each in nulls)
+    for value in nulls:
+        twin_id, name = value.twin_id, value.change.path
+        if sections[value.operation, name] == 1 and has_private_name(state, value):
+            access, path = visibility.access(load_twin(state, twin_id)), f"telemetry/{name}"
+            rights = [(each, path) for each in Permission]
+            rights.append((Permission.WRITE, value.change.rule_path))
+            if any(access.decide(caller, *each).allowed for each in rights):
+                yield value.operation, f"a private series has the name {name} of {twin_id}"
 
 
 def _transaction(
@@ -188,6 +224,8 @@ class _ReadableState:
         return self.visibility.state.keys_after(prefix, after, count) if self._shows(prefix) else []
 
     def tally(self, key: bytes) -> int:
+        if key in (b"private", TWIN_COUNT_KEY):
+            return self.visibility.state.tally(key)
         # A tally under another prefix, such as `incoming/`, counts the records of many twins.
         of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix
         readable = self.visibility.whole or (of_one_kind and self._shows(key))
@@ -201,7 +239,7 @@ class _ReadableState:
         if self.visibility.whole:
             return True
         kind = kind_of(key, Code.INTERNAL)
-        if kind.readers is Readers.EVERYONE:
+        if kind.readers is Readers.EVERYONE or kind.prefix in _BOOKKEEPING:
             return True
         if kind.readers is Readers.APPROVAL_READERS:
             raw = self.visibility.state.get(key)

@@ -221,6 +221,11 @@ def twin_number_key(number: int) -> bytes:
     return TWIN_NUMBERS + str(number).encode()
 
 
+def erased_count(series: PrivateSeries) -> int:
+    """Returns how many bindings of a series are erased."""
+    return sum(each.erased > 0 for each in series.bindings)
+
+
 def twin_count(raw: bytes | None) -> int:
     """Returns the number in the record at `TWIN_COUNT_KEY`, or raises DATA_DAMAGED."""
     count = 0 if raw is None else decode_leaf(raw)

@@ -49,6 +49,7 @@ def store_series(state: StateDraft, twin_id: str, series: PrivateSeries, context
     previous = state.get(key)
     raw = series.encode(chained_salt(context, key, previous))
     tallies.count_private_series(state, key, len(raw) - len(previous or b""), previous is None)
+    tallies.count_erased_bindings(state, key, bindings.erased_count(series))
     state.put(key, raw)
 
 

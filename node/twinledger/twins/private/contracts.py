@@ -12,6 +12,7 @@ from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
 from twinledger.twins.rules.deciding import leaf_keys
 from twinledger.twins.rules.definitions import Definition
+from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.rules.records import VersionRecord, version_key
 
 Readings: TypeAlias = dict[str, dict[str, tuple[str, ...]]]
@@ -27,6 +28,15 @@ def series_at(paths: Iterable[str]) -> set[str]:
 def series_read_by(definition: Definition) -> set[str]:
     """Returns the series of its own twin whose values or silence a rule reads."""
     return series_at(definition.watched_paths)
+
+
+def agreed_series(definition: Definition) -> list[tuple[str, str]]:
+    """Returns the series that a rule with parties reads, each after its relationship if any."""
+    if definition.second is None or not definition.second.terms.parties:
+        return []
+    related = [related_path(each) for each in definition.paths if each.startswith(RELATED)]
+    paths = [*[("", each) for each in definition.watched_paths], *related]
+    return sorted({(link, name) for link, path in paths for name in series_at([path])})
 
 
 def rules_reading(state: StateView, twin: TwinRecord) -> Readings:
