@@ -23,7 +23,7 @@ import click
 import psutil
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of, member
-from scripts.benchmark.hostile import protocol_2
+from scripts.benchmark.hostile import protocol_2, protocol_3
 from scripts.benchmark.hostile.filling import (
     LARGEST,
     NAMES,
@@ -539,7 +539,7 @@ def main() -> None:
         click.echo("|---|--:|--:|--:|--:|--:|")
         attacks = (*TWINS, *MIGRATIONS, *MODELS, *_consortium(chain))
         later = (_contents(chain), _commands(chain), _twin_rules(chain), _large_values(chain))
-        for attack in joined(attacks, *later, protocol_2.attacks(chain)):
+        for attack in joined(attacks, *later, protocol_2.attacks(chain), protocol_3.attacks(chain)):
             click.echo(_row(chain, attack))
         click.echo(
             f"\n{_CACHE_BLOCKS} blocks that change full policies made the process grow by "

@@ -58,10 +58,10 @@ def attacks(chain: Chain) -> Iterator[Attack]:
         yield from (replace(attack, kept=False) for attack in part(chain))
 
 
-def upgrade(chain: Chain) -> None:
-    """Appends the votes for protocol 2, which begins after them."""
+def upgrade(chain: Chain, version: int = 2) -> None:
+    """Appends the votes for a protocol, which begins after them."""
     voters = range(1, DEFAULT_RULES.change_protocol_percent * len(NAMES) // 100 + 1)
-    change, ground = ChangeProtocol(2, chain.height + len(voters) + 2), ground_now(chain)
+    change, ground = ChangeProtocol(version, chain.height + len(voters) + 2), ground_now(chain)
     _prepare(chain, [[op.propose(ground, change)]])
     vote = op.vote(proposal_count(chain.stores.chain), plan_hash(ground, change), approve=True)
     for number in voters:

@@ -33,7 +33,7 @@ from tests.support.execution.twin_traffic import (
 )
 from tests.support.reference.second_corrections import hour_of
 from tests.support.reference.second_implementation import Ledger, configuration_of
-from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
+from tests.support.reference.second_protocol_3 import LedgerOfAllVersions
 from twinledger.client.operations import register_model
 from twinledger.consensus import EntryKind
 from twinledger.consortium.governance.proposals import count as proposal_count
@@ -62,7 +62,7 @@ class Both(Chain):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.second: Ledger = LedgerOfBothVersions(self.genesis.raw)
+        self.second: Ledger = LedgerOfAllVersions(self.genesis.raw)
         assert self.second.header == self.newest.header.encode()
 
     def execute(

@@ -153,7 +153,7 @@ def subtree_root(leaves: dict[bytes, bytes], depth: int = 0) -> bytes:
     return domain("state-node", b"".join(subtree_root(half, depth + 1) for half in halves))
 
 
-TWINS_OWN: Final = ("property/", "command/", "relationship/", "telemetry/", "content/")
+TWINS_OWN: Final = ("property/", "command/", "relationship/", "telemetry/", "content/", "private/")
 
 
 def state_root(state: State) -> bytes:

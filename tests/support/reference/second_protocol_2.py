@@ -53,6 +53,7 @@ from twinledger.v1.model_pb2 import Model
 
 OF_RETIRED_TWINS: Final = (
     *("unrelate", "share_content", "erase_content", "close_alarm"),
+    *("unshare_series", "erase_series"),  # of version 3
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),
 )
 
@@ -60,7 +61,7 @@ OF_RETIRED_TWINS: Final = (
 def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     """Returns the work of an operation with n authors that is well-formed under version 2."""
     kind = operation.WhichOneof("kind")
-    need(kind)
+    need(kind and operation.DESCRIPTOR.fields_by_name[kind].number < 110)
     m = getattr(operation, kind)
     if kind in WORK:
         return first_work(operation, n, limits) + work_of_new_fields(kind, m, limits)

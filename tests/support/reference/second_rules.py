@@ -252,6 +252,10 @@ class WithRules(RuleOperations):
         self.pay(5)
         return b""
 
+    def last_written(self, rule: Rule, state: State, paths: list[str]) -> int:
+        leaves = [self.leaf(rule, state, path) for path in paths]
+        return max((int(decode(raw)["origin"]["block_time"]) for raw in leaves if raw), default=0)
+
     def evaluate(self, flat: list[Any], reading: Map) -> Any:
         """Returns a value, MISSING or FAILED."""
         is_patient = getattr(reading, "is_patient", False)

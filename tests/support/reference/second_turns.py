@@ -400,10 +400,7 @@ class Deciding(Turn):
                 self.act(self.run, moment)
         elif self.run:
             self.ledger.pay(15 * len(self.silent))
-            leaves = [self.ledger.leaf(self.rule, self.states[moment.old], p) for p in self.silent]
-            written = max(
-                (int(decode(raw)["origin"]["block_time"]) for raw in leaves if raw), default=0
-            )
+            written = self.ledger.last_written(self.rule, self.states[moment.old], self.silent)
             if self.run[ACTED] <= written:
                 due = max(self.run[UNTIL], written + self.duration)
                 self.run[ACTED] = self.now if due <= self.now else 0

@@ -62,6 +62,19 @@ SINCE_PROTOCOL_2 = [
 ]
 """Each operation, field, role and permission that protocol 2 adds, in each place it can stand."""
 
+_DAY, _ROOT = ("0123456789abcdef" * 2, 20_000), bytes(range(48))
+SINCE_PROTOCOL_3 = [
+    operations.bind_series("pump-7", ["flow"], ["all", "member:utility"], keep_days=30),
+    operations.bind_series("pump-7", ["a/b", "c"], ["member:utility"], replaces=True, reopens=True),
+    operations.unshare_series("pump-7", ["flow"], ["member:maker"], expected_version=3),
+    operations.erase_series("pump-7", ["flow"], former_owner="maker"),
+    operations.set_private_model("Pump", ["member:utility"], keep_days=365),
+    operations.set_private_model("Pump", []),
+    operations.commit_segment(*_DAY, root=_ROOT, file=bytes(32), hours=6, as_of=9, corrects=True),
+    operations.seal_day(*_DAY, number=1, segments=2, digest=bytes(32), root=_ROOT, file=bytes(32)),
+    operations.answer_seal(*_DAY, number=1, root=_ROOT, confirms=True),
+]
+
 EVERY_KIND = [
     operations.create_twin(
         "pump-7",
@@ -154,4 +167,5 @@ EVERY_KIND = [
     operations.bring_node(b"join file"),
     operations.submit_evidence(b"evidence"),
     *SINCE_PROTOCOL_2,
+    *SINCE_PROTOCOL_3,
 ]

@@ -21,6 +21,7 @@ from tests.support.execution.chain import (
 )
 from tests.support.execution.hostile import proposal_of
 from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
+from tests.support.execution.protocol_3 import bind, segment
 from tests.support.execution.ruling import adopt, adopted, definition
 from tests.support.execution.transactions import BAD as BAD_TRANSACTIONS
 from tests.support.execution.transactions import passing, proposing
@@ -50,6 +51,7 @@ from twinledger.client.operations import (
     add_rule,
     admit_identity,
     answer_command,
+    answer_seal,
     approve,
     ask_approval,
     bring_node,
@@ -57,6 +59,7 @@ from twinledger.client.operations import (
     disable_rule,
     end_rule,
     erase_content,
+    erase_series,
     propose,
     put_content,
     register_model,
@@ -409,8 +412,26 @@ def under_terms(terms: str, operation: Operation, *by: Signer):
     return build
 
 
+def once_bound(operations: Callable[[Chain], list[Operation]]):
+    def build(chain: Chain) -> bytes:
+        assert upgraded(chain, 3).submit(bind()).committed
+        return chain.sign(*operations(chain))
+
+    return build
+
+
+def answering_no_seal(chain: Chain) -> list[Operation]:
+    collection = segment(chain).commit_segment.collection
+    return [answer_seal(collection, 0, number=1, root=bytes(48), confirms=True)]
+
+
+def erasing_again(chain: Chain) -> list[Operation]:
+    chain.submit(erasure := erase_series("pump", ["flow"]))
+    return [erasure]
+
+
 LATE = update_twin("pump", set={"x": 2}, observed_at=1, unless_late=True)
-PROTOCOL_2: dict[Code, Callable[[Chain], bytes]] = {
+LATER_PROTOCOLS: dict[Code, Callable[[Chain], bytes]] = {
     Code.VALUE_IS_LATE: under_protocol_2(LATE),
     Code.HOUR_CHANGED: under_protocol_2(*correcting("pump", "s", [(START_US, 4.0)], SLIP)),
     Code.SAMPLE_NOT_FOUND: under_protocol_2(
@@ -428,8 +449,14 @@ PROTOCOL_2: dict[Code, Callable[[Chain], bytes]] = {
     Code.RULE_NOT_FOLLOWING: under_terms("follows the twin", end_rule("utility/rule", "pump")),
     Code.RULES_NOT_AGREED: under_terms("follows the twin", transfer("pump", "maker"), MAKER),
     Code.PARTY_MISSING: under_terms("ends only with maker", disable_rule("utility/rule")),
+    Code.SERIES_IS_PRIVATE: once_bound(lambda _: [record("pump", batch("flow", [0], [5.0]))]),
+    Code.SERIES_NOT_BOUND: once_bound(lambda _: [erase_series("pump", ["other"])]),
+    Code.SERIES_ERASED: once_bound(erasing_again),
+    Code.COLLECTION_CHANGED: once_bound(lambda chain: [segment(chain, as_of=999)]),
+    Code.BAD_SEAL: once_bound(answering_no_seal),
 }
 AROUND: dict[Code, Callable[[Chain], bytes]] = {
+    Code.BAD_SEGMENT: once_bound(lambda chain: [segment(chain, hours=0)]),
     Code.PROTOCOL_TOO_OLD: lambda chain: chain.sign(LATE),
     Code.BAD_REASON: under_protocol_2(correct_samples("pump", "s", [SLIP], "")),
     Code.BAD_CORRECTION: under_protocol_2(correct_samples("pump", "s", [], "a slip")),
@@ -458,8 +485,8 @@ def rejected_alone(code: Code) -> Callable[[Chain], bytes]:
 
 
 def case(code: Code) -> Callable[[Chain], bytes]:
-    if code in GOVERNANCE or code in PROTOCOL_2:
-        return (GOVERNANCE | PROTOCOL_2)[code]
+    if code in GOVERNANCE or code in LATER_PROTOCOLS:
+        return (GOVERNANCE | LATER_PROTOCOLS)[code]
     if code in OPERATIONS:
         return lambda chain: chain.sign(OPERATIONS[code])
     return AROUND[code] if code in AROUND else rejected_alone(code)
@@ -467,7 +494,7 @@ def case(code: Code) -> Callable[[Chain], bytes]:
 
 def executed(code: Code) -> bool:
     """Whether it is an operation's own: such a transaction has used its id up."""
-    return code in OPERATIONS or code in GOVERNANCE or code in PROTOCOL_2
+    return code in OPERATIONS or code in GOVERNANCE or code in LATER_PROTOCOLS
 
 
 def unforeseen(state: StateDraft, operation: CreateTwin, context: Context) -> Event:

@@ -31,14 +31,17 @@ from tests.unit.execution.steps import steps
 from twinledger.client.operations import (
     answer_command,
     ask_approval,
+    bind_series,
     close_alarm,
     disable_rule,
     erase_content,
+    erase_series,
     put_content,
     register_model,
     send_command,
     share_content,
     trigger_rule,
+    unshare_series,
 )
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, encode
@@ -213,6 +216,16 @@ def triggering(size: int) -> Iterator[Operation]:
         yield close_alarm(twin_id, "late", 2)
 
 
+def hiding(size: int) -> Iterator[Operation]:
+    """Many series of one twin, and ever more twins in one collection."""
+    wide = [("pump", [f"s{number}" for number in range(size // 2)])]
+    for twin_id, series in wide + [(f"t{number}", ["s"]) for number in range(size // 16)]:
+        yield create(twin_id)
+        yield bind_series(twin_id, series, ["member:maker", "member:utility"])
+        yield unshare_series(twin_id, series, ["member:maker"])
+        yield erase_series(twin_id, series)
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "many corrections": correcting_often,
     "a correction of many equal samples": correcting_many,
@@ -228,6 +241,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "identities": admitting,
     "commands": commanding,
     "content": attaching,
+    "private series": hiding,
     "versions of a rule": adopting,
     "firings": firing,
     "samples that rules watch": watching,
@@ -238,7 +252,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
 
 @pytest.mark.parametrize("operations", BLOCKS.values(), ids=BLOCKS)
 def test_work_grows_as_the_block_does(operations: Callable[[int], Iterator[Operation]]):
-    chain = upgraded()
+    chain = upgraded(version=3)
     assert chain.submit(create("pump"), *ruling(DEFAULT_LIMITS.max_policy_rules)).committed
 
     def count(size: int) -> int:

@@ -21,6 +21,8 @@ WITHOUT_PROPERTY_VALUES = {
     *("relate", "unrelate", "retire_twin", "transfer_twin", "register_model"),
     *("record", "send_command", "answer_command", "raise_event"),
     *("put_content", "share_content", "erase_content"),
+    *("bind_series", "unshare_series", "erase_series"),
+    *("set_private_model", "commit_segment", "seal_day", "answer_seal"),
     *("admit_identity", "revoke_identity", "rotate_key"),
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),

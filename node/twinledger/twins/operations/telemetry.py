@@ -28,7 +28,7 @@ from twinledger.twins.change import Detail, chained_salt, encoded_origin, store_
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
-from twinledger.twins.private.defaults import require_public
+from twinledger.twins.private.defaults import first_private
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import (
     SAMPLE_BYTES_MAX,
@@ -198,9 +198,13 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
     twin = load_active_twin(state, operation.twin_id)
     paths = [batch.rule_path for batch in operation.batches]
     guard = Guard.of(state, twin, context)
-    guard.require(Permission.WRITE, paths, operation.expected_version)
+    private = ""
     if tallies.has_private(state) and not context.rebuilding:
-        require_public(state, twin, [each.series for each in operation.batches], context.budget)
+        series: list[str] = [batch.series for batch in operation.batches]
+        private = first_private(state, twin, series, context.budget)
+    guard.require(Permission.WRITE, paths, operation.expected_version)
+    if private:
+        raise LedgerError(Code.SERIES_IS_PRIVATE, f"{private} of {twin.twin_id}")
     model = model_of(state, twin)
     origin = encoded_origin(context, operation.observed_at_us)
     for batch in operation.batches:

@@ -109,13 +109,12 @@ def charged_default(
     return default_among(state, models, twin.model)
 
 
-def require_public(
+def first_private(
     state: CountedState, twin: TwinRecord, series: list[str], budget: WorkBudget
-) -> None:
-    """Raises SERIES_IS_PRIVATE unless all these series of a twin take public samples."""
-    has_default = charged_default(state, twin, budget) is not None
-    if not has_default and not tallies.private_bytes(state, twin.twin_id):
-        return
-    for name in series:
-        if has_default or tallies.is_private_series(state, twin.twin_id, name):
-            raise LedgerError(Code.SERIES_IS_PRIVATE, f"{name} of {twin.twin_id}")
+) -> str:
+    """Returns the first of these series of a twin that takes no public samples; else nothing."""
+    if charged_default(state, twin, budget) is not None:
+        return series[0]
+    if not tallies.private_count(state, twin.twin_id):
+        return ""
+    return next((each for each in series if tallies.private_mark(state, twin.twin_id, each)), "")

@@ -19,6 +19,8 @@ NEVER_RESTRICTING = {
     *("put_sign_off", "delete_sign_off", "add_rule", "accept_rule", "disable_rule"),
     # Only holders have content, and they are asked to destroy it.
     *("put_content", "share_content", "erase_content"),
+    *("bind_series", "unshare_series", "erase_series"),
+    *("set_private_model", "commit_segment", "seal_day", "answer_seal"),
     # These end a key or a membership, and hide no twin from a member that stays.
     *("admit_identity", "revoke_identity", "rotate_key"),
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),

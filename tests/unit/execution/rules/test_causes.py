@@ -15,6 +15,9 @@ NO_CAUSES = {
     *("APPROVAL_DECLINED", "APPROVAL_WITHDRAWN", "APPROVAL_DEFERRED"),
     "APPROVAL_EXECUTED",  # its effects have events of their own
     *("ALARM_CLOSED", "RULE_TRIGGERED", "RULE_ENDED"),
+    # Rules see no private series. One with parties reports that at the next write or trigger.
+    *("SERIES_BOUND", "SERIES_UNSHARED", "SERIES_ERASED", "PRIVATE_MODELS_CHANGED"),
+    *("SEGMENT_COMMITTED", "DAY_SEALED", "SEAL_CONFIRMED", "SEAL_DISPUTED"),
 }
 """The kinds whose operations change no property and no series."""
 

@@ -405,3 +405,18 @@ def test_after_any_writes_the_ledger_has_nothing_due_that_the_mirror_does_not_kn
         (result,) = judged(chain.execute(chain.payload(signed, time_us=plant.now_us)))
         assert result.outcome == "RULE_NOT_DUE", (plant.second, result.firings)
     assert set(plant.outcomes()) == {"COMMITTED"}
+
+
+def test_a_contract_is_triggered_once_for_a_series_that_it_cannot_see(plant: Plant) -> None:
+    plant.mirrored.upgrade(3)
+    plant.now_us = plant.chain.now_us
+    plant.create("a")
+    plant.write(op.create_twin("b"), op.relate("a", "feeds", "b"))
+    read = "related(feeds).telemetry.t"
+    plant.adopt(f"ends only with maker require !has({read}) || {read} < 8")
+    steps = [op.bind_series("b", ["t"], ["member:utility"]), op.erase_series("b", ["t"])]
+    for count, each in enumerate(steps, 1):
+        plant.run_until(plant.second + 20)
+        plant.write(each)
+        plant.run_until(plant.second + 20)
+        assert plant.outcomes() == {"COMMITTED": count}

@@ -3,6 +3,8 @@
 import asyncio
 import os
 import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -10,10 +12,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from scripts.benchmark.chain import ADMIN
+from scripts.benchmark.hostile.filling import ground_now
 from tests.support.client.looped import looped
+from tests.support.execution.protocol_2 import correcting
 from tests.support.node_parts.ordering import CALLER, World, world
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, NodeId
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.execution.results import Block
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
@@ -21,6 +26,7 @@ from twinledger.ledger.transaction import sign
 from twinledger.node.ordering import screening
 from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
 from twinledger.node.ordering.submission import Waiting
+from twinledger.twins.series.corrections import SampleChange
 
 PUT = op.put_content("a", "reported/x", bytes(range(32)), ["member:utility"])
 PLAIN = op.update_twin("a", set={"x": "secret"})
@@ -191,3 +197,73 @@ def test_contact_stays_broken_after_a_silence_or_a_gap_until_the_node_has_caught
         assert contact.is_broken(now_s)
         contact.restore()
         assert (contact.is_broken(now_s + 1), contact.is_broken(now_s + 1.1)) == (False, True)
+
+
+OURS, HOUR = ["member:utility"], (1_735_732_800_000_000, 1.5)
+SAMPLE, BIND = op.record("a", {"x": [HOUR]}), op.bind_series("a", ["x"], OURS)
+NEW_MODEL = "dtmi:utility:New;1"
+MIGRATE = op.Operation(migrate_twin={"twin_id": "a", "model": NEW_MODEL})
+TURNS = {"bind": BIND, "model": op.set_private_model("Pump", OURS), "migration": MIGRATE}
+
+
+@asynccontextmanager
+async def under_protocol_3(folder: Path) -> AsyncIterator[World]:
+    """At height 2, `a` has a public sample of `x`, and another model than its own is private."""
+    contents = [{"name": "x", "telemetry": {"schema": {"standard": "double"}}}]
+    model = {"id": NEW_MODEL, "dtdl_version": 3, "contents": contents}
+    with world(folder) as here:
+        vote = op.propose(ground_now(here.chain), ChangeProtocol(3, 2))
+        await execute(here, vote, op.Operation(register_model={"model": model}))
+        private = op.set_private_model(NEW_MODEL, OURS)
+        await execute(here, private, op.create_twin("a", model="Pump"), SAMPLE)
+        leader_has_committed(here, 2)
+        yield here
+
+
+@pytest.mark.parametrize("turn", TURNS.values(), ids=TURNS)
+@looped
+async def test_no_sample_passes_with_behind_or_after_what_makes_it_private(
+    tmp_path: Path, turn: op.Operation
+) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        assert await status_of(here, SAMPLE) == Waiting()
+        assert await status_of(here, turn, SAMPLE) is Code.SERIES_IS_PRIVATE
+        assert await status_of(here, op.retire_twin("z"), turn, SAMPLE) is Code.TWIN_NOT_FOUND
+        assert await status_of(here, turn) == Waiting()
+        assert await status_of(here, SAMPLE) is Code.POOL_FULL
+        await execute(here, turn)
+        await here.submission.screening.screen_pool()
+        (only,) = here.node.pool.unhanded()
+        here.node.pool.remove(only.id)
+        for each in (SAMPLE, op.ask_approval([SAMPLE], OURS, "please")):
+            assert await status_of(here, each, mark=b"PUB!") is Code.SERIES_IS_PRIVATE
+
+
+@pytest.mark.parametrize("name", ["bind", "model"])
+@looped
+async def test_a_follower_holds_up_samples_for_what_its_log_makes_private(
+    tmp_path: Path, name: str
+) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        leader_has_committed(here, 3)
+        here.node.replica.unexecuted_binds.logged([logged(3, signed(here, TURNS[name]))], Block.of)
+        waiting = asyncio.create_task(status_of(here, SAMPLE))
+        await asyncio.sleep(0)
+        await execute(here, TURNS[name])
+        assert await waiting is Code.SERIES_IS_PRIVATE
+
+
+@looped
+async def test_other_values_under_the_name_of_a_private_series_must_be_declared(
+    tmp_path: Path,
+) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        await execute(here, BIND)
+        correction = correcting("a", "x", [HOUR], SampleChange(*HOUR, 2.5))
+        for each in ([PLAIN], [op.update_twin("a", desired={"x/y": 1})], correction):
+            assert await status_of(here, *each) is Code.SERIES_IS_PRIVATE
+            assert await status_of(here, *each, mark=b"PUB!") == Waiting()
+        assert await status_of(here, op.record("a", {"y": [HOUR]})) == Waiting()
+        new, sample = op.create_twin("b", model=NEW_MODEL), op.record("b", {"x": [HOUR]})
+        assert await status_of(here, new, sample) is Code.SERIES_IS_PRIVATE
+        assert await status_of(here, sample) is Code.TWIN_NOT_FOUND
