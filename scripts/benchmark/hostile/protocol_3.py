@@ -46,7 +46,7 @@ def _small_twins(chain: Chain) -> Iterator[Attack]:
 
 def _full_twins(chain: Chain) -> Iterator[Attack]:
     """`wide` twins have the most series, and `deep` ones the most bindings and collections."""
-    for name, series, rounds in (("wide", _SERIES, 5), ("deep", _SERIES[:56], 128)):
+    for name, series, rounds in (("wide", _SERIES, 5), ("deep", _SERIES[:4], 128)):
         twins = [f"{name}-{number}" for number in range(3)]
         for twin_id in twins:
             _run(chain, op.create_twin(twin_id))
@@ -54,7 +54,7 @@ def _full_twins(chain: Chain) -> Iterator[Attack]:
                 for part in (series[::2], series[1::2]):
                     days = 30_000 + turn % 64
                     _run(chain, op.bind_series(twin_id, part, _TWO, keep_days=days, replaces=True))
-        yield from _of_full_twins(name, twins, series[: len(series) // 4])
+        yield from _of_full_twins(name, twins, series[:256])
 
 
 def _of_full_twins(name: str, twins: list[str], series: list[str]) -> Iterator[Attack]:
