@@ -8,6 +8,7 @@ from typing import Any, NoReturn
 
 import click
 
+from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask
 from twinledger.cli.shell.connection import (
     Connection,
@@ -16,6 +17,8 @@ from twinledger.cli.shell.connection import (
     ledger_options,
     writing_options,
 )
+from twinledger.cli.shell.consent import rules_consent_option
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import (
@@ -28,9 +31,16 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import AddedModels, InvalidDocuments, Ledger, proofs
+from twinledger.client import AddedModels, InvalidDocuments, Ledger, operations, proofs
 from twinledger.client.internal.connection import warn
-from twinledger.client.internal.writing import read_documents, read_models, registrations, writer_of
+from twinledger.client.internal.writing import (
+    audience,
+    making_private,
+    read_documents,
+    read_models,
+    registrations,
+    writer_of,
+)
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.dtdl.python_source import FIRST_LINE, python_source
@@ -365,6 +375,78 @@ def _models_of(sources: Sequence[str], ledger_choice: Mapping[str, Any]) -> list
     if not registered:
         raise LedgerError(Code.BAD_REQUEST, "the files have no models")
     return [*registered.values()]
+
+
+@model.command(
+    example="""
+twinledger model private 'dtmi:clinic:Patient;1' --for member:insurer --keep 10y --devnet D
+twinledger model private --devnet D
+twinledger model private 'dtmi:clinic:Patient;1' --end --devnet D
+""",
+)
+@click.argument("model_id", metavar="[MODEL]", required=False)
+@click.option(
+    "--for",
+    "readers",
+    multiple=True,
+    metavar="READER",
+    help="A reader besides your member: member:NAME, member:NAME:ROLE, identity:MEMBER/NAME or"
+    " all. Repeat it for more.",
+)
+@click.option("--keep", metavar="TIME", help="Keep samples so long: 30d, 10y. Default: forever.")
+@click.option("--end", is_flag=True, help="Allow public series again. Private ones stay private.")
+@rules_consent_option
+@dry_run_option
+@writing_options
+def private(
+    model_id: str | None,
+    readers: tuple[str, ...],
+    keep: str | None,
+    end: bool,
+    dry_run: bool,
+    connection: Connection,
+) -> None:
+    """Makes the series of your member's twins of a model private; without MODEL, lists those.
+
+    It covers every version and subtype, and the twins that your member gets later. They take no
+    more public samples. It needs protocol 3 and an admin.
+    """
+    if (end and (readers or keep)) or (model_id is None and (end or readers or keep)):
+        raise click.UsageError("give a MODEL, with either --end or --for and --keep")
+    if model_id is None:
+        _list_private(connection)
+        return
+    checked_readers(tuple(each for each in readers if each != "all"))
+
+    async def work(ledger: Ledger) -> None:
+        change = operations.set_private_model(model_id, ())
+        note = "Its series that are not private by now take public samples again."
+        if not end:
+            change = making_private(writer_of(ledger), model_id, readers, keep)
+            named = audience(change.set_private_model.readers, change.set_private_model.keep_days)
+            note = (
+                f"With its next sample, each series of these twins becomes private for {named}."
+                " Earlier samples, and series that are private already, stay as they are."
+            )
+        print_result(await submit_or_simulate(ledger, [change], dry_run=dry_run), [], notes=[note])
+
+    connection.run(work)
+
+
+def _list_private(connection: Connection) -> None:
+    entries = connection.run(lambda ledger: ledger.models.private())
+    if wants_json():
+        print_json({"models": entries})
+        return
+    rows = [
+        (
+            it.model,
+            ", ".join(it.readers),
+            plural(it.keep_days, "day") if it.keep_days else "forever",
+        )
+        for it in entries
+    ]
+    print_table(("MODEL", "READERS", "KEPT"), rows)
 
 
 @model.command(example="twinledger model tree --devnet D")

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
+from datetime import timedelta
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -12,33 +13,41 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
-from twinledger.client.operations import Operation, register_model
+from twinledger.client.operations import Operation, register_model, set_private_model
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.model_records import completed, resolve, with_needed
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.files.user_files import hidden_model_files, read_model_files
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger import names
 from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.models.describing import difference
+from twinledger.twins.private.defaults import (
+    PrivateModel,
+    decode_private_models,
+    private_models_key,
+)
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:
+    from twinledger.client.private_series import privacy
     from twinledger.client.sending import packing
     from twinledger.dtdl import parser, writing
     from twinledger.dtdl import problems as dtdl_problems
 else:
+    privacy = deferred("twinledger.client.private_series.privacy")
     packing = deferred("twinledger.client.sending.packing")
     parser = deferred("twinledger.dtdl.parser")
     dtdl_problems = deferred("twinledger.dtdl.problems")
@@ -47,6 +56,7 @@ else:
 Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapping[str, Any]]
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
 
+_PRIVATE_SINCE: Final = 3
 _NAMED_MAX: Final = 5
 Interfaces: TypeAlias = list[dict[str, Any]]
 """DTDL as JSON. In a class with a method `list`, Python 3.14 would take that for the type."""
@@ -175,6 +185,51 @@ class Models:
             warn([Finding("MODEL_INCOMPLETE", text)])
         return documents
 
+    async def make_private(
+        self,
+        model: str,
+        readers: Iterable[str] = (),
+        *,
+        keep: str | timedelta | None = None,
+        ignore_rules: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Keeps public samples out of all twins of a model or label that your member owns.
+
+        Each of their series gets these readers, your member among them, with its next sample, and
+        is kept as long as `keep` says, such as ``10y``. One that is private already stays as it
+        is. It covers every version and subtype, and needs protocol 3 and an admin.
+
+        Raises:
+            LedgerError: RULE_READS_SERIES, unless `ignore_rules`; the errors of `Ledger.submit`.
+        """
+        operation = making_private(self._writer, model, readers, keep)
+        with consenting(ignore_rules=ignore_rules):
+            return await self._writer.commit(operation, timeout_seconds)
+
+    async def end_private(
+        self, model: str, *, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
+        """Ends `make_private`. The series that are private by now stay so."""
+        return await self._writer.commit(set_private_model(model, ()), timeout_seconds)
+
+    async def private(self, *, owner: str = "") -> tuple[PrivateModel, ...]:
+        """Returns the private models of `owner`, by default your member.
+
+        That there are none is proven only to admins and auditors.
+
+        Raises:
+            LedgerError: MEMBER_NOT_FOUND.
+        """
+        member = names.member(owner or names.member_of(self._writer.sender.signer().identity))
+        agreed, raw = await self._reads.consortium(None, allow_uncertified=False), None
+        if agreed.consortium.member(member) is None:
+            raise LedgerError(Code.MEMBER_NOT_FOUND, member)
+        if agreed.protocol_in_force >= _PRIVATE_SINCE:
+            with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
+                raw = await self._reads.state_record(private_models_key(member))
+        return tuple(decode_private_models(raw).values()) if raw else ()
+
     def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:
         """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
 
@@ -184,6 +239,17 @@ class Models:
             prefix=names.model(prefix), page_size=PAGE_SIZE
         )
         return self._reads.model_list(request)
+
+
+def making_private(
+    writer: Writer, model: str, readers: Iterable[str], keep: str | timedelta | None
+) -> Operation:
+    """Returns the operation of `Models.make_private`."""
+    member, asked = (
+        names.member_of(writer.sender.signer().identity),
+        privacy.Privacy.of(readers, keep),
+    )
+    return set_private_model(model, asked.completed(member), keep_days=asked.keep_days or 0)
 
 
 async def registrations(

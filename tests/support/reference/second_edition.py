@@ -101,13 +101,6 @@ class SecondEdition(WithRules, Binding, Corrections):
         self.note("trigger", m.twin_id, m.rule)
         return ["RULE_TRIGGERED", f"{m.rule} {m.twin_id}", 0]
 
-    def close_alarm(self, m: Any) -> Event:
-        event = super().close_alarm(m)
-        if m.name in ("rule-failed", "rule-migrated", "rule-unrelated"):
-            for version in self.old_rules(m.twin_id, self.record_of(m.twin_id)):
-                self.need_consent_to_end(version)
-        return event
-
     def names(self, twin_id: str, *kinds: str) -> set[str]:
         return {each.name for each in self.done if each.twin_id == twin_id and each.kind in kinds}
 

@@ -221,6 +221,9 @@ class Version2(SecondEdition, Approvals, Corrections):
         need(record)
         self.need_right(WRITE, m.twin_id, record, f"event/{m.name}")
         need(1 <= m.through_version <= record["version"])
+        if m.name in ("rule-failed", "rule-migrated", "rule-unrelated"):
+            for version in self.old_rules(m.twin_id, self.record_of(m.twin_id)):
+                self.need_consent_to_end(version)
         return self.update(m.twin_id, record, "ALARM_CLOSED")
 
     # "Fleet rules"

@@ -67,7 +67,7 @@ SINCE_PROTOCOL_3 = [
     operations.bind_series("pump-7", ["flow"], ["all", "member:utility"], keep_days=30),
     operations.bind_series("pump-7", ["a/b", "c"], ["member:utility"], replaces=True, reopens=True),
     operations.unshare_series("pump-7", ["flow"], ["member:maker"], expected_version=3),
-    operations.erase_series("pump-7", ["flow"], former_owner="maker"),
+    operations.erase_series("pump-7", ["flow"], former_owner="plant"),
     operations.set_private_model("Pump", ["member:utility"], keep_days=365),
     operations.set_private_model("Pump", []),
     operations.commit_segment(*_DAY, root=_ROOT, file=bytes(32), hours=6, as_of=9, corrects=True),

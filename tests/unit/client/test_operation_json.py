@@ -30,7 +30,7 @@ def test_every_kind_of_the_contract_is_covered() -> None:
 def test_no_operation_changes_a_twin_of_another_member_without_a_grant(operation) -> None:
     kind = operation.WhichOneof("kind")
     if isinstance(KINDS[kind], TwinOperationKind) and kind != "create_twin":
-        chain = upgraded(Chain())
+        chain = upgraded(Chain(), 3)
         chain.submit(*map(operations.create_twin, ("pump-7", "pump-8", "tank-1")))
         assert chain.outcome(operation, by=[MAKER]) == "ACCESS_DENIED"
 

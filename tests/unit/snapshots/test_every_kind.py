@@ -11,11 +11,13 @@ from tests.support.execution import chain as memory
 from tests.support.execution.fuzzing import execute
 from tests.support.execution.new_kinds import leaving_every_new_kind
 from tests.support.execution.protocol_2 import upgraded
+from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import MODEL, adopt, fired
 from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import mixed_blocks, populated
 from tests.support.ledger.wire import create, set_
 from tests.support.storage.snapshots import Logged, joined_by_snapshot
+from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -26,6 +28,7 @@ from twinledger.twins.state_kinds import TABLE, kind_of
 
 NOT_OF_TWINS = (b"config", b"protocol", b"recovery", b"evidence", b"endorse", b"own", b"dead")
 """The kinds that only changes of the consortium write."""
+OF_PRIVATE_SERIES = (b"private", b"twin-number", b"collection", b"former", b"unseen")
 
 
 def tallies(chain: Chain) -> list[tuple[bytes, bytes]]:
@@ -70,7 +73,8 @@ def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path,
         kinds |= join_and_audit(logged, tmp_path / str(seed), last=30)
         events |= {e.kind for done in logged.blocks for r in memory.judged(done) for e in r.events}
     absent = {kind.prefix for kind in TABLE.kinds} - kinds
-    assert not [prefix for prefix in absent if not prefix.startswith(NOT_OF_TWINS)]
+    others = (*NOT_OF_TWINS, b"allowance", *OF_PRIVATE_SERIES)
+    assert not [prefix for prefix in absent if not prefix.startswith(others)]
     assert {EventKind.TWIN_MIGRATED, EventKind.COMMAND_ANSWERED, EventKind.RELATED} <= events
 
 
@@ -86,3 +90,15 @@ def test_so_it_does_under_rules_of_the_second_edition(tmp_path: Path, seeds: Ite
             execute(logged, payload, EntryKind.BLOCK)
         kinds |= join_and_audit(logged, tmp_path / str(seed), last=15)
     assert {b"families/", b"followed/", b"watch/", b"fan-out/"} <= kinds
+
+
+@pytest.mark.slow
+def test_so_it_does_with_private_series(tmp_path: Path):
+    traffic = PrivateTraffic(logged := prepared(Logged()), 0)
+    ours, rule = ["member:utility"], "utility/hot"
+    hidden = op.set_private_model("Other", ours), op.bind_series("a", ["heat"], ours)
+    assert logged.submit(*hidden, op.accept_rule(rule, 1), op.trigger_rule(rule, "a")).committed
+    for _ in range(60):
+        execute(logged, traffic.block(5), EntryKind.BLOCK)
+    kinds = join_and_audit(logged, tmp_path / "0", last=15)
+    assert {each for each in TABLE.by_prefix if each.startswith(OF_PRIVATE_SERIES)} <= kinds

@@ -289,7 +289,9 @@ def test_no_index_has_the_tag_of_other_records_of_the_chain():
 
 def test_the_page_of_formats_lists_the_same_kinds():
     pages = [each.read_text() for each in (Path(__file__).parents[3] / "docs/formats").glob("*.md")]
-    section = "".join(page.split("\n## State\n")[1].split("\n#")[0] for page in pages)
+    section = "".join(
+        re.findall(r"(?s)\n#+ (?:State|Allowances)\n(.*?)(?=\n#|$)", "\n".join(pages))
+    )
     keys = " ".join(re.findall(r"(?m)^\| (`[^|]*)", section))
     prefixes = {prefix.encode() for prefix in re.findall(r"`([a-z-]+/?)", keys)}
     assert prefixes == set(TABLE.by_prefix)

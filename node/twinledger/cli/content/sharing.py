@@ -1,5 +1,6 @@
 """`twin share`, `twin unshare` and `twin erase`."""
 
+from itertools import chain
 from typing import Final
 
 import click
@@ -8,22 +9,24 @@ from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import escaping
-from twinledger.cli.shell.asking.options import ask, asking_terms
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.consent import rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import confirm, print_sentence
 from twinledger.client import (
-    Content,
     Ledger,
+    Operation,
     Simulation,
     TransactionReceipt,
 )
-from twinledger.client.internal.writing import erasing, sharing, unsharing
+from twinledger.client.internal.writing import audience, selected, sharing, unsharing
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
+from twinledger.twins.state_keys import series_leaf_key
 
 _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
@@ -33,31 +36,54 @@ _NAME = click.argument("name", callback=escaping(escape_path))
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
-@exampled_command(example="twinledger twin share pump-7 price member:regulator --devnet D")
+@exampled_command(
+    example="""
+twinledger twin share pump-7 price member:regulator --devnet D
+twinledger twin share patient-3 pulse member:insurer --keep 1y --devnet D
+""",
+)
 @twin_argument
 @_NAME
-@_READERS
+@click.argument("readers", nargs=-1, metavar="[READER]...")
+@click.option(
+    "--keep", metavar="TIME", help="Keep a series' new samples so long: 30d, 10y, forever."
+)
+@click.option("--make-private", is_flag=True, help="NAME is a series. Make it private, for good.")
+@rules_consent_option
 @dry_run_option
 @writing_options
 def share(
     twin_id: str,
     name: str,
     readers: tuple[str, ...],
+    keep: str | None,
+    make_private: bool,
     dry_run: bool,
     connection: Connection,
 ) -> None:
-    """Adds readers to the private properties and files at or below NAME.
+    """Adds readers to the private properties, files and series at or below NAME.
 
     A READER is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Its member's node gets the
-    newest version and all later ones.
+    newest version and all later ones. Of a series it gets the samples from now on, and the
+    READER all stands for every member.
     """
+    if not (readers or keep or make_private):
+        raise click.UsageError("name a READER")
 
     async def work(ledger: Ledger) -> None:
-        changes = await sharing(ledger.content, twin_id, name, checked_readers(readers), None)
-        result = await submit_or_simulate(ledger, changes, dry_run=dry_run)
+        changes = await sharing(
+            ledger.content,
+            twin_id,
+            name,
+            _checked(readers),
+            None,
+            keep=keep,
+            make_private=make_private,
+        )
+        result = await _apply(ledger, changes, dry_run=dry_run)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         shared = f"Shared {', '.join(map(content_name, paths))}."
-        notes = [shared, f"To see it arrive: {_await_step(name)}"]
+        notes = _binding_notes(changes) or [shared, f"To see it arrive: {_await_step(name)}"]
         print_result(result, [], notes=notes)
 
     connection.run(work)
@@ -76,15 +102,15 @@ def unshare(
     dry_run: bool,
     connection: Connection,
 ) -> None:
-    """Removes readers from the private properties and files at or below NAME.
+    """Removes readers from the private properties, files and series at or below NAME.
 
     A member that is no reader any more is asked to destroy its copies. What was read cannot be
     taken back.
     """
 
     async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
-        changes = await unsharing(ledger.content, twin_id, name, checked_readers(readers), None)
-        return await submit_or_simulate(ledger, changes, dry_run=dry_run)
+        changes = await unsharing(ledger.content, twin_id, name, _checked(readers), None)
+        return await _apply(ledger, changes, dry_run=dry_run)
 
     result = connection.run(work)
     notes = [f"To see who has confirmed: {_await_step(name)}"]
@@ -111,34 +137,66 @@ def erase(
     dry_run: bool,
     connection: Connection,
 ) -> None:
-    """Erases every version of the private properties and files at or below NAME, for good.
+    """Erases the private properties, files and series at or below NAME, for good.
 
     Every node that holds them destroys them, and signs that it did. Public values cannot be erased.
+    Nor can the samples of a time in which another member owned the twin.
     """
     if bool(name) == everything:
         raise click.UsageError("say what to erase: either a NAME or --all")
 
-    async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
-        if asking_terms():
-            await ask(ledger, await erasing(ledger.content, twin_id, name, None))
-        return await ledger.content.erase(twin_id, name, everything=everything, dry_run=dry_run)
+    selection = connection.run(lambda it: selected(it.content, twin_id, name, None))
+    parts = {each.path: f"held by {', '.join(each.present_holders)}" for each in selection.contents}
+    for series, periods in selection.series.periods.items():
+        readers = sorted({one for each in periods for one in each.present_readers})
+        parts[series_leaf_key(series)] = f"the private samples for {', '.join(readers)}"
+    if parts and not (yes or dry_run):
+        _confirm(twin_id, parts)
 
-    contents = connection.run(lambda it: it.content.find(twin_id, name, allow_uncertified=True))
-    present = [each for each in contents if not each.erased]
-    if present and not (yes or dry_run):
-        _confirm(twin_id, present)
-    result = connection.run(work)
-    erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
-    notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
+    async def work(ledger: Ledger) -> tuple[str, TransactionReceipt | Simulation]:
+        changes = (await selected(ledger.content, twin_id, name, None)).erasing()
+        return _names(changes), await _apply(ledger, changes, dry_run=dry_run)
+
+    names, result = connection.run(work)
+    notes = [f"Erased {names}.", f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, [], notes=notes)
 
 
-def _confirm(twin_id: str, contents: list[Content]) -> None:
+def _checked(readers: tuple[str, ...]) -> tuple[str, ...]:
+    checked_readers(tuple(each for each in readers if each != "all"))
+    return readers
+
+
+async def _apply(
+    ledger: Ledger, transactions: list[list[Operation]], *, dry_run: bool
+) -> TransactionReceipt | Simulation:
+    if len(transactions) > 1:
+        refuse_to_ask("so many changes need several transactions")
+    return [await submit_or_simulate(ledger, each, dry_run=dry_run) for each in transactions][-1]
+
+
+def _names(transactions: list[list[Operation]]) -> str:
+    names = []
+    for each in chain(*transactions):
+        series = map(series_leaf_key, each.erase_series.series)
+        names += [*series] or [content_name(each.erase_content.path)]
+    return ", ".join(names)
+
+
+def _binding_notes(transactions: list[list[Operation]]) -> list[str]:
+    binds = [each.bind_series for each in chain(*transactions) if each.HasField("bind_series")]
+    return [
+        f"New samples of {', '.join(each.series)} are for {audience(each.readers, each.keep_days)}."
+        " Earlier ones keep their readers and their retention."
+        for each in binds
+    ]
+
+
+def _confirm(twin_id: str, parts: dict[str, str]) -> None:
     """Lists what will be erased and asks; raises unless the answer is yes."""
     print_sentence(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
-    for each in contents:
-        holders = ", ".join(each.present_holders)
-        print_sentence(f"  {content_name(each.path)}, held by {holders}", err=True)
+    for path, holders in parts.items():
+        print_sentence(f"  {content_name(path)}, {holders}", err=True)
     confirm("Erase them?", "erased")
 
 

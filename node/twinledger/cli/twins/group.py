@@ -49,7 +49,7 @@ COMMANDS = {
     "erase": _command(
         "content.sharing",
         "erase",
-        "Erases every version of the private properties and files at or below NAME, for good.",
+        "Erases the private properties, files and series at or below NAME, for good.",
     ),
     "evidence": _command(
         "twins.evidence",
@@ -114,7 +114,7 @@ COMMANDS = {
     "share": _command(
         "content.sharing",
         "share",
-        "Adds readers to the private properties and files at or below NAME.",
+        "Adds readers to the private properties, files and series at or below NAME.",
     ),
     "totals": _command(
         "twins.totals",
@@ -130,7 +130,7 @@ COMMANDS = {
     "unshare": _command(
         "content.sharing",
         "unshare",
-        "Removes readers from the private properties and files at or below NAME.",
+        "Removes readers from the private properties, files and series at or below NAME.",
     ),
     "watch": _command(
         "twins.reading",

@@ -14,7 +14,7 @@ from collections.abc import (
     Sequence,
 )
 from contextlib import AbstractContextManager
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Self
@@ -112,6 +112,7 @@ from twinledger.twins.access_rules import Effect, FleetRule, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.models import ModelRecord
+from twinledger.twins.private.defaults import PrivateModel
 from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -1083,8 +1084,11 @@ class SyncContents:
         self,
         twin_id: TwinName,
         name: PathName,
-        readers: Iterable[str],
+        readers: Iterable[str] = (),
         *,
+        keep: str | timedelta | None = None,
+        make_private: bool = False,
+        ignore_rules: bool = False,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -1098,6 +1102,9 @@ class SyncContents:
                 twin_id,
                 name,
                 readers,
+                keep=keep,
+                make_private=make_private,
+                ignore_rules=ignore_rules,
                 authors=authors,
                 dry_run=dry_run,
                 timeout_seconds=timeout_seconds,
@@ -1247,6 +1254,45 @@ class SyncModels:
         return self._thread.run(
             self._async.export(*model_ids, prefix=prefix, timeout_seconds=timeout_seconds)
         )
+
+    def make_private(
+        self,
+        model: str,
+        readers: Iterable[str] = (),
+        *,
+        keep: str | timedelta | None = None,
+        ignore_rules: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Keeps public samples out of all twins of a model or label that your member owns.
+
+        See `Models.make_private`.
+        """
+        return self._thread.run(
+            self._async.make_private(
+                model,
+                readers,
+                keep=keep,
+                ignore_rules=ignore_rules,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def end_private(
+        self, model: str, *, timeout_seconds: Seconds | None = None
+    ) -> TransactionReceipt:
+        """Ends `make_private`. The series that are private by now stay so.
+
+        See `Models.end_private`.
+        """
+        return self._thread.run(self._async.end_private(model, timeout_seconds=timeout_seconds))
+
+    def private(self, *, owner: str = "") -> tuple[PrivateModel, ...]:
+        """Returns the private models of `owner`, by default your member.
+
+        See `Models.private`.
+        """
+        return self._thread.run(self._async.private(owner=owner))
 
     def list(self, *, prefix: str = "") -> Iterator[ModelRecord]:
         """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.

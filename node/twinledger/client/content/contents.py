@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
+from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -11,7 +13,6 @@ from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.holders import Patience, held_paths
 from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
@@ -31,6 +32,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.content.reference import FILE, Reference, is_file
@@ -42,9 +44,12 @@ from twinledger.twins.content.rights import holders_of
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.content import fetching, selecting, series_status, staging
+    from twinledger.client.content import changing, fetching, selecting, series_status, staging
     from twinledger.client.content import status as content_status
+    from twinledger.client.private_series import privacy
 else:
+    changing = deferred("twinledger.client.content.changing")
+    privacy = deferred("twinledger.client.private_series.privacy")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")
@@ -55,8 +60,6 @@ _Status = TypeVar("_Status", bound=ContentStatus | SeriesStatus)
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
-_ERASURE_WORK: Final = 2_000
-"""More than an erasure costs for each author."""
 
 
 @checked_methods
@@ -65,7 +68,8 @@ class Contents:
 
     A transfer may take any time: its `timeout_seconds` limits how long it may stand still. A `name`
     in `find`, `share`, `unshare`, `erase`, `status` and `wait` stands for everything at or below
-    it, and may begin with ``reported/``, ``desired/`` or ``file/``.
+    it, and may begin with ``reported/``, ``desired/`` or ``file/``. `share`, `unshare` and `erase`
+    also reach private series, whose names may begin with ``telemetry/``.
     """
 
     def __init__(self, session: Session, writer: Writer, reads: Reads, opener: Opener) -> None:
@@ -315,13 +319,20 @@ class Contents:
         self,
         twin_id: TwinName,
         name: PathName,
-        readers: Iterable[str],
+        readers: Iterable[str] = (),
         *,
+        keep: str | timedelta | None = None,
+        make_private: bool = False,
+        ignore_rules: bool = False,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt | Simulation:
         """Adds readers. A new holder gets the newest version and later ones, but no older one.
+
+        Of a private series they get the samples from now on, and `keep`, such as ``30d``, is the
+        retention of those. With `make_private` the name is that of a series which need not be
+        private yet; `ignore_rules` allows that although a rule reads it.
 
         `authors` are all signers, if a sign-off demands several. With `dry_run` it changes nothing,
         and returns what `Ledger.simulate` would.
@@ -329,8 +340,10 @@ class Contents:
         Raises:
             LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
         """
-        changes = await sharing(self, twin_id, name, readers, timeout_seconds)
-        return await self._writer.apply(changes, timeout_seconds, authors, dry_run)
+        plan = partial(sharing, authors=len(authors), keep=keep, make_private=make_private)
+        changes = await plan(self, twin_id, name, readers, timeout_seconds)
+        with consenting(ignore_rules=ignore_rules):
+            return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def unshare(
         self,
@@ -345,10 +358,11 @@ class Contents:
         """Removes readers, and asks a member that has none left to destroy its copies.
 
         What they have read cannot be taken back. The own member cannot be removed before a
-        remaining holder has the content (CONTENT_UNAVAILABLE). Otherwise it is as `share`.
+        remaining holder has the content (CONTENT_UNAVAILABLE). Of a private series it reaches the
+        periods of one owner, and warns of the others. Otherwise it is as `share`.
         """
-        changes = await unsharing(self, twin_id, name, readers, timeout_seconds)
-        return await self._writer.apply(changes, timeout_seconds, authors, dry_run)
+        changes = await unsharing(self, twin_id, name, readers, timeout_seconds, len(authors))
+        return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def erase(
         self,
@@ -362,21 +376,25 @@ class Contents:
     ) -> TransactionReceipt | Simulation:
         """Asks every holder to destroy every version; `wait` waits for their confirmations.
 
-        Give a name, or `everything` for all of the twin's content that this identity can see.
+        Give a name, or `everything` for all content and private series that this identity can see.
         Very many paths take several transactions, and the last one's receipt is returned; after a
         failure, call it again. Otherwise it is as `share`.
         """
         if everything == bool(name):
             raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
-        erasures = await erasing(self, twin_id, name, timeout_seconds)
-        limits, work = self._session.limits, _ERASURE_WORK * max(1, len(authors))
-        count = max(1, min(limits.max_operations, limits.max_block_work // work))
-        if len(erasures) > count:
-            refuse_if_asking("the erasure needs several transactions")
-        while True:
-            result = await self._writer.apply(erasures[:count], timeout_seconds, authors, dry_run)
-            if not (erasures := erasures[count:]):
-                return result
+        selection = await selected(self, twin_id, name, timeout_seconds, len(authors))
+        return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
+
+    async def _apply(
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        seconds: float | None,
+        authors: Sequence[Identity],
+        dry_run: bool,
+    ) -> TransactionReceipt | Simulation:
+        if len(transactions) > 1:
+            refuse_if_asking("so many changes need several transactions")
+        return [await self._writer.apply(it, seconds, authors, dry_run) for it in transactions][-1]
 
     async def status(
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
@@ -507,56 +525,52 @@ class Contents:
         return fetching.Download(self._session, self._opener.holders, reference, holders, seconds)
 
 
+async def selected(
+    contents: Contents, twin_id: str, name: str, seconds: float | None, authors: int = 1
+) -> "changing.Selection":
+    """Returns all that is private at or below a name in the newest twin."""
+    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
+    own, limits = contents._opener.holders.own, contents._session.limits  # noqa: SLF001
+    return changing.Selection(twin, name, own, limits, max(1, authors))
+
+
 async def sharing(
-    contents: Contents, twin_id: str, name: str, readers: Iterable[str], seconds: float | None
-) -> list[Operation]:
-    """Returns the operations of `Contents.share`."""
-    records = await _changeable(contents, twin_id, name, seconds)
-    if len(tops := sorted({each.path.partition("/")[0] for each in records})) > 1:
-        # Sharing cannot be taken back, so a name must not reach further than it was meant to.
-        choices = " or ".join(f"{top}/{name}" for top in tops)
-        raise LedgerError(Code.BAD_REQUEST, f"{name} is ambiguous: name {choices}")
-    return selecting.sharing_changes(twin_id, records, frozenset(readers), adding=True)
+    contents: Contents,
+    twin_id: str,
+    name: str,
+    readers: Iterable[str],
+    seconds: float | None,
+    *,
+    authors: int = 1,
+    keep: str | timedelta | None = None,
+    make_private: bool = False,
+) -> list[list[Operation]]:
+    """Returns the transactions of `Contents.share`."""
+    days = None if keep is None else privacy.keep_days(keep)
+    selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
+    return selection.sharing(frozenset(readers), days, makes_private=make_private)
 
 
 async def unsharing(
-    contents: Contents, twin_id: str, name: str, readers: Iterable[str], seconds: float | None
-) -> list[Operation]:
-    """Returns the operations of `Contents.unshare`."""
-    records = await _changeable(contents, twin_id, name, seconds)
-    removed, own = frozenset(readers), contents._opener.holders.own  # noqa: SLF001 - its own module
-    changes = selecting.sharing_changes(twin_id, records, removed, adding=False)
+    contents: Contents,
+    twin_id: str,
+    name: str,
+    readers: Iterable[str],
+    seconds: float | None,
+    authors: int = 1,
+) -> list[list[Operation]]:
+    """Returns the transactions of `Contents.unshare`."""
+    selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
+    own = contents._opener.holders.own  # noqa: SLF001 - its own module
+    transactions = selection.unsharing(frozenset(readers))
+    removed = frozenset(one for each in transactions[0] for one in each.share_content.remove)
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)
-    return changes
+    return transactions
 
 
-async def erasing(
-    contents: Contents, twin_id: str, name: str, seconds: float | None
-) -> list[Operation]:
-    """Returns the operations of `Contents.erase`; without a name, for everything."""
-    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    records, left = selecting.records_named(twin, name), selecting.left_by_erasure(twin, name)
-    if left and not records:
-        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {left[0]}")
-    records = _unerased(records, twin_id, name)
-    warn(left)
-    return [operations.erase_content(twin_id, each.path) for each in records]
-
-
-async def _changeable(
-    contents: Contents, twin_id: str, name: str, seconds: float | None
-) -> list[Content]:
-    """Returns the newest records at or below a name that are not erased."""
+def _not_empty(name: str) -> str:
     if not name:
         raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
-    records = await contents.find(twin_id, name, allow_uncertified=True, timeout_seconds=seconds)
-    return _unerased(records, twin_id, name)
-
-
-def _unerased(records: Sequence[Content], twin_id: str, name: str) -> list[Content]:
-    if all(each.erased for each in records):
-        code = Code.CONTENT_ERASED if records else Code.CONTENT_NOT_FOUND
-        raise LedgerError(code, f"{name or 'the content'} of {twin_id}")
-    return [each for each in records if not each.erased]
+    return name

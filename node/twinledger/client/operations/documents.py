@@ -85,7 +85,10 @@ def _escape_names(message: Any) -> None:
                 _escape_names(each)
         elif escape is not None:
             with suppress_codes(Code.BAD_TWIN_ID, Code.BAD_PATH, Code.BAD_RELATIONSHIP):
-                setattr(message, field.name, escape(content))
+                if is_repeated(field):
+                    content[:] = sorted(map(escape, content))
+                else:
+                    setattr(message, field.name, escape(content))
 
 
 def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:

@@ -13,6 +13,12 @@ from twinledger.ledger.catalogue.entry import (
 from twinledger.ledger.catalogue.steps import Step
 
 CLIENT: dict[Code, Entry] = {
+    Code.RULE_READS_SERIES: Entry(
+        "A rule would not see the samples of a private series",
+        "Nothing was sent. No rule can reject private samples or act on them. If that is what you"
+        " want, add --ignore-rules, or the option ignore_rules in a program.",
+        STATE,
+    ),
     Code.APPROVAL_NOT_NEEDED: Entry(
         "No approval was asked for, because none is needed",
         "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.",

@@ -37,10 +37,4 @@ PRIVATE_SERIES: dict[Code, Entry] = {
         "Another seal may have come first. A mirror reads the day again by itself.",
         STATE,
     ),
-    Code.RULE_READS_SERIES: Entry(
-        "A rule would not see the samples of a private series",
-        "Nothing was sent. No rule can reject private samples or act on them. If that is what you"
-        " want, add --ignore-rules, or the option ignore_rules in a program.",
-        STATE,
-    ),
 }

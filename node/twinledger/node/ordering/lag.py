@@ -15,12 +15,13 @@ from twinledger.consensus import Entry
 from twinledger.execution.results import Block
 from twinledger.ledger.names import Section
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.private_series_pb2 import SetPrivateModel
 
 _SECTIONS: Final = tuple(f"{each}/".encode() for each in Section)
 """The path of a private property begins with one of these. A plain change has no such text."""
 READERS: Final = (b"member:", b"identity:")
 """An operation that makes a series or a model private has one of these."""
-MODEL_TAG: Final = Operation(set_private_model={}).SerializeToString()[:-1]
+MODEL_TAG: Final = Operation(set_private_model=SetPrivateModel()).SerializeToString()[:-1]
 _BLOCKS_MAX: Final = 64
 _BYTES_MAX: Final = 32 << 10
 """The most blocks and bytes that are searched. Beyond that, any path may be turning private."""

@@ -1,0 +1,152 @@
+"""Finds the private series that a name stands for, and the operations that change their readers."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.client import operations
+from twinledger.client.content.private_paths import is_within
+from twinledger.client.operations import Operation
+from twinledger.client.records.twins import Twin
+from twinledger.inputs.findings import Finding, findings
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
+
+TOP: Final = "telemetry/"
+
+
+class Costed(NamedTuple):
+    """An operation, and more than the work that it causes."""
+
+    operation: Operation
+    work: int
+
+
+def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
+    """Returns the private series at or below a name. As a full path, it means nothing else."""
+    exact = [each for each in twin.private_series if not name or is_within(TOP + each.name, name)]
+    if exact and "/" in name:
+        return exact
+    return [each for each in twin.private_series if is_within(each.name, name)] or exact
+
+
+class NamedSeries:
+    """The private series at or below a name, as one member changes them.
+
+    Attributes:
+        owner: The member whose periods it reaches: its own if it has any, and else the twin's.
+        periods: Those periods that are not erased, by series.
+    """
+
+    def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
+        self._twin, self._name, self._authors = twin, name.removeprefix(TOP), authors
+        self._work_max = limits.max_block_work // 4
+        self.records = {each.name: each for each in series_named(twin, name)}
+        every = [(each.name, it) for each in self.records.values() for it in each.bindings]
+        self.owner = member if any(it.owner == member for _, it in every) else twin.owner
+        self.periods: dict[str, list[SeriesBinding]] = {}
+        self._of_others: list[SeriesBinding] = []
+        for series, it in every:
+            if not it.erased:
+                is_reached = it.owner == self.owner
+                (self.periods.setdefault(series, []) if is_reached else self._of_others).append(it)
+        self.former_owner = "" if self.owner == twin.owner else self.owner
+
+    @property
+    def readers(self) -> set[str]:
+        """The present readers of the periods that it reaches."""
+        return {one for each in self.periods.values() for it in each for one in it.present_readers}
+
+    def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
+        """Returns the bindings with more readers. With `adds`, the name becomes a private series.
+
+        An erased series is bound again only by its own name.
+        """
+        alike = defaultdict[tuple[frozenset[str], int], list[str]](list)
+        owner = self._twin.owner
+        for name in dict.fromkeys([*self.records, *([self._name] if adds else [])]):
+            series = self.records.get(name)
+            own = series.latest if series and series.latest.owner == owner else None
+            current = series.current if series else None
+            if own and own.erased and not current and name != self._name:
+                continue
+            before = frozenset(current.readers if current else [f"member:{owner}"])
+            days = own.keep_days if own else 0
+            after = before | readers, days if keep_days is None else keep_days
+            if current is None or after != (before, days):
+                alike[after].append(name)
+        bind = partial(operations.bind_series, replaces=True)
+        return [
+            each
+            for (named, days), names in alike.items()
+            for each in self._in_parts(partial(bind, readers=named, keep_days=days), names)
+        ]
+
+    def unsharing(self, readers: frozenset[str]) -> list[Costed]:
+        """Returns the operations that remove readers."""
+        names = [
+            name
+            for name, periods in self.periods.items()
+            if any(not readers.isdisjoint(each.present_readers) for each in periods)
+        ]
+        build = partial(operations.unshare_series, readers=readers, former_owner=self.former_owner)
+        return [*self._in_parts(build, names)]
+
+    def erasing(self) -> list[Costed]:
+        """Returns the operations that erase its periods."""
+        build = partial(operations.erase_series, former_owner=self.former_owner)
+        return [*self._in_parts(build, self.periods)]
+
+    def unreached(self, readers: frozenset[str] | None = None) -> list[Finding]:
+        """Returns a warning if other owners have periods, or such with one of some readers."""
+        periods = [it for it in self._of_others if not readers or readers & {*it.present_readers}]
+        texts = [
+            f"the private samples of the time in which {owner} has owned {self._twin.id} stay as"
+            f" they are. Only {owner} can unshare or erase them."
+            for owner in sorted({each.owner for each in periods})
+        ]
+        return findings("STILL_STORED", texts, twin=self._twin.id)
+
+    def require_periods(self) -> None:
+        """Raises SERIES_ERASED or ACCESS_DENIED if it has series, and reaches nothing of them."""
+        if self.records and not self.periods:
+            if left := self.unreached():
+                raise LedgerError(Code.ACCESS_DENIED, left[0].rstrip("."))
+            raise LedgerError(Code.SERIES_ERASED, f"{self._name or 'all'} of {self._twin.id}")
+
+    def _in_parts(
+        self, build: Callable[[str, Sequence[str]], Operation], names: Iterable[str]
+    ) -> Iterator[Costed]:
+        """Yields operations that each fit a transaction. One for a single series always does."""
+        every = self._twin.private_series
+        lists = {(it.owner, it.readers, it.keep_days) for each in every for it in each.bindings}
+        base = 3_000 + 750 * len(lists) + sum(len(each.name) + 5 for each in every) // 8
+        part, work = list[str](), base
+        for name in names:
+            record = self.records[name].encode(bytes(16)) if name in self.records else b""
+            more = 160 + self._authors * (75 + 25 * name.count("/")) + len(record) // 4
+            more += 4 * len(name)  # which keeps a transaction within the least limit on its bytes
+            if part and work + more > self._work_max:
+                yield Costed(build(self._twin.id, part), work)
+                part, work = [], base
+            part.append(name)
+            work += more
+        if part:
+            yield Costed(build(self._twin.id, part), work)
+
+
+def in_transactions(
+    others: list[list[Operation]], costed: Sequence[Costed], limits: Limits
+) -> list[list[Operation]]:
+    """Returns transactions with these operations after the others; a single one if that fits."""
+    transactions = [[*each] for each in others if each]
+    work = 2_000 * len(transactions[-1]) if transactions else limits.max_block_work
+    for each in costed:
+        work += each.work
+        if work > limits.max_block_work // 4 or len(transactions[-1]) >= limits.max_operations:
+            transactions.append([])
+            work = each.work
+        transactions[-1].append(each.operation)
+    return transactions
