@@ -23,7 +23,14 @@ from tests.support.mirror.browser import PHONE, launched, scrolls_sideways, watc
 from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
-from tests.support.proofs.files import FORMATS, Ledger, ProofFile, files_of, published_files
+from tests.support.proofs.files import (
+    FORMATS,
+    Ledger,
+    ProofFile,
+    files_of,
+    published_files,
+    published_files_2,
+)
 from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.repairs import repair_files, repairs
@@ -454,3 +461,11 @@ def test_every_edit_of_a_public_page_is_named(visitor):
 def test_a_public_page_without_its_own_proof_is_not_proven(visitor, edits, options, verdict, cause):
     first, *rest = press_verify(visitor, *edits, **options)
     assert (first, cause in " ".join(rest)) == (verdict, True), rest
+
+
+def test_a_private_series_with_a_gap_is_proven_only_in_part(shared: HtmlVerifier):
+    private = {each.name: each for each, _ in published_files_2("bundles-3.json")}
+    assert shared.check(private["erased and expired"]) == "PROVEN IN PART"
+    assert "WITH GAPS" in shared.texts("#chart")[0]
+    assert shared.check(private["samples"]) == "PROVEN"
+    assert shared.check(replace(RECEIPT, raw=b"twinledger-erasure/v1\n")) == "Not checked"

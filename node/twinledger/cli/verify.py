@@ -173,7 +173,7 @@ def verify(
     if page is not None:
         html = verify_page.render(proven, inputs, list(_details(proven)), time.time_ns() // 1000)
         with _page_errors(page):
-            durable.create(page, html.encode())
+            durable.create(page, html.encode(), 0o600 if proven.claim.series else 0o644)
     if wants_json():
         print_json(proven.as_json())
     else:

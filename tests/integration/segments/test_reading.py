@@ -22,6 +22,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.private_series import corrections
+from twinledger.client.proofs import false_seal
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import SampleRun
 from twinledger.exchange.tables.exported import read_exported
@@ -255,6 +256,8 @@ def test_a_false_seal_is_not_used_by_the_member_that_disputes_it(ward, reader):
     with with_gaps():
         gaps = ward.client.twins.samples(*ward.pulse).gaps
     assert causes(gaps) == {("disputed", "insurer/admin", "")}
+    facts = reader.prove(false_seal(*ward.pulse[:2], ward.day.day * DAY_US)).proven.claim.facts
+    assert (facts["sealed"]["sum"], facts["sent"]["sum"]) == (90, 10)
 
 
 def test_two_holders_that_each_lack_a_segment_give_a_whole_answer(ward, reader, monkeypatch):

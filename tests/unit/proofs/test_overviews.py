@@ -9,6 +9,7 @@ from tests.support.proofs.cases import cases, claim_of, recovered_world
 from tests.support.proofs.files import Ledger, ProofFile, files_of
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.stories import story
+from tests.unit.proofs.bundles_3 import valid
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.proofs import approvals, traces
 from twinledger.proofs.building.reads import block_claim
@@ -150,7 +151,7 @@ def test_every_overview_fits_half_a_page_and_loses_no_warning():
 @pytest.mark.slow
 def test_every_kind_of_warning_is_recognized_in_a_real_sentence():
     """The patterns read other modules' English, so a rewording would drop a warning silently."""
-    files = (*files_of(story(2)), *machine_files().values(), *_rare_files())
+    files = (*files_of(story(2)), *machine_files().values(), *_rare_files(), *valid().values())
     results = [proven(file) for file in files]
     sentences = {each for result in results for each in result.summary}
     totals = next(it.claim for it in results if it.claim.facts.get("totals"))

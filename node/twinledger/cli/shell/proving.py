@@ -68,6 +68,8 @@ def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | No
     if count := proof.proven.claim.facts.get("disclosed"):
         held = plural(count, "private sample or correction", "private samples or corrections")
         click.echo(f"Whoever gets this proof learns {held}; no erasure takes that back.")
+        if proof.series and proof.series.detail != "samples":
+            click.echo("Totals hide only samples that are sealed, in hours without a correction.")
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.
         chain_id = connection.target.trusted.chain_id.hex()

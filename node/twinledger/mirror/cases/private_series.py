@@ -59,8 +59,9 @@ def _add(scope: Scope, draft: Draft, ask: AskNode | None, series: str, bytes_max
         proof = ask(attempt.question)
         attempt.check(claim := proof.proven.disclosed)
         if proof.series and draft.add(draft.series(scope.newest, series, claim), bytes_max):
+            unit = "by hour" if proof.series.detail == "hours" else "by day, for lack of room"
             scope.choices.append(
-                f"The PRIVATE series {name(series)} is shown in whole hours, from"
+                f"The PRIVATE series {name(series)} has totals {unit}, from"
                 f" {moment(from_us)} to {moment(to_us)}."
             )
             scope.left_out += [f"Of {name(series)}: {each}" for each in proof.series.gaps]

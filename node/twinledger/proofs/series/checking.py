@@ -99,9 +99,9 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
     except LedgerError:
         raise LedgerError(Code.PROOF_STATE, "its period or detail is wrong") from None
     with errors_as(Code.PROOF_STATE):
-        spans = _disclosed_spans(claim, scope.spans(records.series, claim.state.number), gaps)
+        spans = disclosed_spans(claim, scope.spans(records.series, claim.state.number), gaps)
         public = list(_public_totals(records, scope, gaps))
-        contents = _contents(claim, records, scope, spans, gaps)
+        contents = day_contents(claim, records, scope, spans, gaps)
         records.finish()
         tally = _Tally(scope, public)
         for content in contents:
@@ -132,10 +132,11 @@ def disclosed_bindings(claim: SeriesClaim) -> set[int]:
     """Returns the numbers of the bindings of which a checked claim can show anything."""
     scope = Scope(claim.from_us, claim.to_us, claim.detail)
     spans = scope.spans(Records(claim.state, None).series, claim.state.number)
-    return {each.number for each in _disclosed_spans(claim, spans, [])}
+    return {each.number for each in disclosed_spans(claim, spans, [])}
 
 
-def _disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) -> list[Span]:
+def disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) -> list[Span]:
+    """Returns the spans that are neither erased nor withheld, and adds a gap for each other."""
     disclosed, withheld = [], []
     for span in spans:
         if span.binding.erased:
@@ -175,9 +176,10 @@ def _public_totals(records: Records, scope: Scope, gaps: list[Gap]) -> Iterator[
             yield totals
 
 
-def _contents(
+def day_contents(
     claim: SeriesClaim, records: Records, scope: Scope, spans: list[Span], gaps: list[Gap]
 ) -> list[DayContent]:
+    """Checks every day of some spans, and adds a gap for each that has expired."""
     ids = sorted({each.binding.collection for each in spans})
     collections, kept = [Collection.decode(records.take(collection_key(it))) for it in ids], []
     for it in day_scopes(spans, collections):

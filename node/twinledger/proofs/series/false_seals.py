@@ -43,7 +43,7 @@ class Comparison:
     Attributes:
         scope: Its day with its hour; without any hour for the figures of the day.
         keys: The keys for which the seal's excerpt must be complete.
-        counts: After `fault`, the samples and corrections in the seal and in its segments.
+        hours: After `fault`, the figures of the hour in the seal and in its segments.
     """
 
     def __init__(self, day: int, key: int, binding: SeriesBinding) -> None:
@@ -53,7 +53,7 @@ class Comparison:
         self.scope = DayScope(day, binding.collection, [span])
         is_day = part == DAY_PART
         self.keys = [*range(slot, key + 1)] if is_day else [MISSING_KEY, key, slot | OMITTED_PART]
-        self.counts = 0, 0
+        self.hours = Figures(), Figures()
 
     def fault(self, seal: Seal, links: dict[int, bytes], proof: DayProof) -> str:
         """Returns what is false: ``digest``, ``day`` or ``hour``. Else it raises a LedgerError."""
@@ -74,7 +74,7 @@ class Comparison:
             return "day"
         sealed, sent = excerpt.leaves.get(self._key, Leaf(0)), self._sent(excerpt, covered, proof)
         require(sealed.body(b"") != sent.body(b""), "the seal agrees with its segments")
-        self.counts = len(sealed.values) + len(sealed.notes), len(sent.values) + len(sent.notes)
+        self.hours = sealed.figures, sent.figures
         return "hour"
 
     def _sent(self, sealed: Excerpt, links: dict[int, bytes], proof: DayProof) -> Leaf:
@@ -120,8 +120,9 @@ def check_false_seal(claim: FalseSealClaim, head: Checkpoint) -> CheckedClaim:
         "vouchers": [
             *excerpts.seal_word(record, seal, claim.day, *comparison.scope.spans).vouchers
         ],
-        **dict(zip(("sealed", "sent"), comparison.counts, strict=True)),
-        "disclosed": sum(comparison.counts),
+        "sealed": comparison.hours[0]._asdict(),
+        "sent": comparison.hours[1]._asdict(),
+        "disclosed": sum(each.samples + each.notes for each in comparison.hours),
     }
     name = f"{comparison.scope.collection}/{claim.day}"
     statement = f"Seal {seal.number} of {name} has the root {seal.root.hex()}."

@@ -15,7 +15,7 @@ from twinledger.ledger.canonical import decode
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.proofs.checking.reads import checked_part
 from twinledger.proofs.claims import PartProof, SeriesClaim
-from twinledger.proofs.series.checking import Records, _contents, _disclosed_spans
+from twinledger.proofs.series.checking import Records, day_contents, disclosed_spans
 from twinledger.proofs.series.gaps import Gap, merged
 from twinledger.proofs.series.scope import Scope, Span
 from twinledger.segments.leaves import Leaf
@@ -54,12 +54,12 @@ def read_several(claim: SeriesClaim, head: Checkpoint | None) -> SeveralSeries:
     state = Records(replace(claim.state, twin=replace(twin, leaves=twin.leaves[:1])), head)
     checked_part(state.header, twin)
     records, gaps = {each.number: each for each in records_in(twin)}, list[Gap]()
-    spans = _disclosed_spans(claim, spans_of(scope, records.values(), claim.state.number), gaps)
+    spans = disclosed_spans(claim, spans_of(scope, records.values(), claim.state.number), gaps)
     groups = {
         it.slot: (records[split_key(it.slot).series].name, it.binding.from_us) for it in spans
     }
     leaves = defaultdict[tuple[int, int, str, int], list[Leaf]](list)
-    for content in _contents(claim, state, scope, spans, gaps):
+    for content in day_contents(claim, state, scope, spans, gaps):
         gaps += content.gaps
         for key in sorted(content.leaves):
             leaves[content.day, key & PART_MASK, *groups[slot_of(key)]] += content.leaves[key]

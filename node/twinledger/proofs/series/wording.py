@@ -11,7 +11,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.checking.totals import LIMITS
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.wording import totals as totals_wording
-from twinledger.proofs.wording.phrases import day, moment, name, names, plural, some
+from twinledger.proofs.wording.phrases import day, moment, name, names, plural, rounded, some
 
 if TYPE_CHECKING:
     from twinledger.proofs.series.result import ProvenSeries
@@ -61,6 +61,8 @@ def main_sentence(facts: dict[str, Any]) -> str:
     when = f"{moment(facts['time_us'])} (block {facts['height']})"
     if facts["complete"]:
         phrase = totals_wording.figures_phrase(totals := facts["totals"])
+        if any(len(each["vouchers"]) <= 1 for each in facts["seals"]):
+            when += ", by the word of ONE company,"
         return f"On {when} the ledger had recorded {phrase}. {totals_wording.corrected(totals)}"
     totals, gaps = facts["partial_totals"], plural(len(facts["gaps"]), "gap")
     is_disputed = any(each["kind"] == "disputed" for each in facts["gaps"])
@@ -114,9 +116,8 @@ def false_seal_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator
     }[facts["fault"]]
     yield f"Seal {facts['seal']} of {day(day_us)}, by {name(facts['sealer'])}, is FALSE: {fault}."
     if facts["fault"] == "hour":
-        yield (
-            f"It has {entries_phrase(facts['sealed'])} there, and the segments give"
-            f" {facts['sent']:,}. Whoever has this file can read both."
-        )
+        for who, it in (("The seal has", facts["sealed"]), ("The writers sent", facts["sent"])):
+            samples = f"{plural(it['samples'], 'sample')} with the sum {rounded(it['sum'])}"
+            yield f"{who} {samples}, and {plural(it['notes'], 'correction')}; all are in this file."
     when = f"{moment(header.time_us)} (block {header.height})"
     yield f"On {when} it was the word of {names(facts['vouchers']) or 'nobody'}."

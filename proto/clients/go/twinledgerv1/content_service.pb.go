@@ -799,9 +799,13 @@ type ListHeldResponse struct {
 	// The paths, ordered by TWIN/PATH.
 	Paths []*HeldPath `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
 	// Where the next page begins; empty after the last.
-	NextAfter     string `protobuf:"bytes,2,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NextAfter string `protobuf:"bytes,2,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
+	// On the first page: the number of collections of private series that only this member holds.
+	SoleCollections uint64 `protobuf:"varint,3,opt,name=sole_collections,json=soleCollections,proto3" json:"sole_collections,omitempty"`
+	// On the first page: the number of those that it holds with others.
+	SharedCollections uint64 `protobuf:"varint,4,opt,name=shared_collections,json=sharedCollections,proto3" json:"shared_collections,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListHeldResponse) Reset() {
@@ -846,6 +850,20 @@ func (x *ListHeldResponse) GetNextAfter() string {
 		return x.NextAfter
 	}
 	return ""
+}
+
+func (x *ListHeldResponse) GetSoleCollections() uint64 {
+	if x != nil {
+		return x.SoleCollections
+	}
+	return 0
+}
+
+func (x *ListHeldResponse) GetSharedCollections() uint64 {
+	if x != nil {
+		return x.SharedCollections
+	}
+	return 0
 }
 
 // A path that a member holds.
@@ -965,11 +983,13 @@ const file_twinledger_v1_content_service_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\v2\x14.twinledger.v1.ErrorR\x05error\"?\n" +
 	"\x0fListHeldRequest\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\tR\x05after\"`\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\"\xba\x01\n" +
 	"\x10ListHeldResponse\x12-\n" +
 	"\x05paths\x18\x01 \x03(\v2\x17.twinledger.v1.HeldPathR\x05paths\x12\x1d\n" +
 	"\n" +
-	"next_after\x18\x02 \x01(\tR\tnextAfter\"\\\n" +
+	"next_after\x18\x02 \x01(\tR\tnextAfter\x12)\n" +
+	"\x10sole_collections\x18\x03 \x01(\x04R\x0fsoleCollections\x12-\n" +
+	"\x12shared_collections\x18\x04 \x01(\x04R\x11sharedCollections\"\\\n" +
 	"\bHeldPath\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12#\n" +

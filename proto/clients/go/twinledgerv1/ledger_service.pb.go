@@ -2319,7 +2319,11 @@ type SeriesPage struct {
 	// The `next_file` of the previous piece. Ask with that piece's height and end.
 	FirstFile uint32 `protobuf:"varint,1,opt,name=first_file,json=firstFile,proto3" json:"first_file,omitempty"`
 	// Prove only the twin's number, in a claim of kind state. The caller must read a part of the period.
-	OnlyNumber    bool `protobuf:"varint,2,opt,name=only_number,json=onlyNumber,proto3" json:"only_number,omitempty"`
+	OnlyNumber bool `protobuf:"varint,2,opt,name=only_number,json=onlyNumber,proto3" json:"only_number,omitempty"`
+	// Prove the samples of these series of the twin instead, at most 32, in one claim without public
+	// totals. It has a leaf of the twin for each. In `withheld`, a binding's number has 256 times its
+	// series' number added.
+	Several       []string `protobuf:"bytes,3,rep,name=several,proto3" json:"several,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2366,6 +2370,13 @@ func (x *SeriesPage) GetOnlyNumber() bool {
 		return x.OnlyNumber
 	}
 	return false
+}
+
+func (x *SeriesPage) GetSeveral() []string {
+	if x != nil {
+		return x.Several
+	}
+	return nil
 }
 
 // That a seal of a day is false in one private series. Ask the node of a member that disputes it.
@@ -3114,13 +3125,14 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x06height\x18\x06 \x01(\x04H\x00R\x06height\x88\x01\x01\x12)\n" +
 	"\x10without_bindings\x18\a \x03(\rR\x0fwithoutBindings\x12%\n" +
 	"\x0ewithout_public\x18\b \x01(\bR\rwithoutPublicB\t\n" +
-	"\a_height\"L\n" +
+	"\a_height\"f\n" +
 	"\n" +
 	"SeriesPage\x12\x1d\n" +
 	"\n" +
 	"first_file\x18\x01 \x01(\rR\tfirstFile\x12\x1f\n" +
 	"\vonly_number\x18\x02 \x01(\bR\n" +
-	"onlyNumber\"{\n" +
+	"onlyNumber\x12\x18\n" +
+	"\aseveral\x18\x03 \x03(\tR\aseveral\"{\n" +
 	"\x0eFalseSealClaim\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
 	"\x06series\x18\x02 \x01(\tR\x06series\x12\x10\n" +

@@ -23,6 +23,581 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Asks for the part of a segment that a watch is for.
+type ReadExcerptRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The operation in the watch's notice.
+	Segment *CommitSegment `protobuf:"bytes,1,opt,name=segment,proto3" json:"segment,omitempty"`
+	// Its block.
+	Height uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
+	// The position of its transaction in that block.
+	Index uint32 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// As in WatchRequest.
+	TwinIds []string `protobuf:"bytes,4,rep,name=twin_ids,json=twinIds,proto3" json:"twin_ids,omitempty"`
+	// As in WatchRequest.
+	Prefix string `protobuf:"bytes,5,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// The `next_twin` of the previous answer.
+	FirstTwin     uint64 `protobuf:"varint,6,opt,name=first_twin,json=firstTwin,proto3" json:"first_twin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadExcerptRequest) Reset() {
+	*x = ReadExcerptRequest{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadExcerptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadExcerptRequest) ProtoMessage() {}
+
+func (x *ReadExcerptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadExcerptRequest.ProtoReflect.Descriptor instead.
+func (*ReadExcerptRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ReadExcerptRequest) GetSegment() *CommitSegment {
+	if x != nil {
+		return x.Segment
+	}
+	return nil
+}
+
+func (x *ReadExcerptRequest) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *ReadExcerptRequest) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ReadExcerptRequest) GetTwinIds() []string {
+	if x != nil {
+		return x.TwinIds
+	}
+	return nil
+}
+
+func (x *ReadExcerptRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ReadExcerptRequest) GetFirstTwin() uint64 {
+	if x != nil {
+		return x.FirstTwin
+	}
+	return 0
+}
+
+// A segment, or a part of one, that could hold samples of a series and does not count.
+type Omitted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its first author, if this node knows it.
+	Author string `protobuf:"bytes,1,opt,name=author,proto3" json:"author,omitempty"`
+	// The error code. CONTENT_UNAVAILABLE: it is missing. SERIES_ERASED: it has expired.
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// Its day, counted from 1970.
+	Day uint32 `protobuf:"varint,3,opt,name=day,proto3" json:"day,omitempty"`
+	// Bit h is set if it could hold the hour h.
+	Hours         uint32 `protobuf:"varint,4,opt,name=hours,proto3" json:"hours,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Omitted) Reset() {
+	*x = Omitted{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Omitted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Omitted) ProtoMessage() {}
+
+func (x *Omitted) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Omitted.ProtoReflect.Descriptor instead.
+func (*Omitted) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Omitted) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Omitted) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Omitted) GetDay() uint32 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *Omitted) GetHours() uint32 {
+	if x != nil {
+		return x.Hours
+	}
+	return 0
+}
+
+// A binding for which a segment has something, or may have.
+type WatchedSeries struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// The series.
+	Series string `protobuf:"bytes,2,opt,name=series,proto3" json:"series,omitempty"`
+	// The binding's key, with the part 0.
+	Slot uint64 `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
+	// What does not count.
+	Omitted       []*Omitted `protobuf:"bytes,4,rep,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchedSeries) Reset() {
+	*x = WatchedSeries{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchedSeries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchedSeries) ProtoMessage() {}
+
+func (x *WatchedSeries) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchedSeries.ProtoReflect.Descriptor instead.
+func (*WatchedSeries) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *WatchedSeries) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *WatchedSeries) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *WatchedSeries) GetSlot() uint64 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *WatchedSeries) GetOmitted() []*Omitted {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+// The part of a segment for some twins.
+type ReadExcerptResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bindings that the caller may read, ascending.
+	Series []*WatchedSeries `protobuf:"bytes,1,rep,name=series,proto3" json:"series,omitempty"`
+	// An excerpt with their leaves; empty if none counts.
+	Excerpt [][]byte `protobuf:"bytes,2,rep,name=excerpt,proto3" json:"excerpt,omitempty"`
+	// The keys of the leaves that count.
+	Counted []uint64 `protobuf:"varint,3,rep,packed,name=counted,proto3" json:"counted,omitempty"`
+	// The segment's number, if a seal has replaced it. A series' claim has its samples then.
+	SealedNumber uint64 `protobuf:"varint,4,opt,name=sealed_number,json=sealedNumber,proto3" json:"sealed_number,omitempty"`
+	// The number of the twin with which the next answer begins; 0 at the end.
+	NextTwin      uint64 `protobuf:"varint,5,opt,name=next_twin,json=nextTwin,proto3" json:"next_twin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadExcerptResponse) Reset() {
+	*x = ReadExcerptResponse{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadExcerptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadExcerptResponse) ProtoMessage() {}
+
+func (x *ReadExcerptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadExcerptResponse.ProtoReflect.Descriptor instead.
+func (*ReadExcerptResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReadExcerptResponse) GetSeries() []*WatchedSeries {
+	if x != nil {
+		return x.Series
+	}
+	return nil
+}
+
+func (x *ReadExcerptResponse) GetExcerpt() [][]byte {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
+}
+
+func (x *ReadExcerptResponse) GetCounted() []uint64 {
+	if x != nil {
+		return x.Counted
+	}
+	return nil
+}
+
+func (x *ReadExcerptResponse) GetSealedNumber() uint64 {
+	if x != nil {
+		return x.SealedNumber
+	}
+	return 0
+}
+
+func (x *ReadExcerptResponse) GetNextTwin() uint64 {
+	if x != nil {
+		return x.NextTwin
+	}
+	return 0
+}
+
+// Asks for a twin's latest private samples.
+type FindLatestRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// Wait until this node has executed this height.
+	MinHeight     uint64 `protobuf:"varint,2,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindLatestRequest) Reset() {
+	*x = FindLatestRequest{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindLatestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindLatestRequest) ProtoMessage() {}
+
+func (x *FindLatestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindLatestRequest.ProtoReflect.Descriptor instead.
+func (*FindLatestRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FindLatestRequest) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *FindLatestRequest) GetMinHeight() uint64 {
+	if x != nil {
+		return x.MinHeight
+	}
+	return 0
+}
+
+// Where the latest sample of a series is.
+type LatestOfSeries struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The series.
+	Series string `protobuf:"bytes,1,opt,name=series,proto3" json:"series,omitempty"`
+	// The numbers of the bindings that this node may give to the caller.
+	Bindings []uint32 `protobuf:"varint,2,rep,packed,name=bindings,proto3" json:"bindings,omitempty"`
+	// A full hour from which on they have no sample; microseconds since 1970.
+	BeforeUs int64 `protobuf:"varint,3,opt,name=before_us,json=beforeUs,proto3" json:"before_us,omitempty"`
+	// What does not count, and could be later than the latest.
+	Omitted       []*Omitted `protobuf:"bytes,4,rep,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LatestOfSeries) Reset() {
+	*x = LatestOfSeries{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LatestOfSeries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LatestOfSeries) ProtoMessage() {}
+
+func (x *LatestOfSeries) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LatestOfSeries.ProtoReflect.Descriptor instead.
+func (*LatestOfSeries) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LatestOfSeries) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *LatestOfSeries) GetBindings() []uint32 {
+	if x != nil {
+		return x.Bindings
+	}
+	return nil
+}
+
+func (x *LatestOfSeries) GetBeforeUs() int64 {
+	if x != nil {
+		return x.BeforeUs
+	}
+	return 0
+}
+
+func (x *LatestOfSeries) GetOmitted() []*Omitted {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+// A segment with some of its leaves.
+type SegmentExcerpt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its collection.
+	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// Its day, counted from 1970.
+	Day uint32 `protobuf:"varint,2,opt,name=day,proto3" json:"day,omitempty"`
+	// Its root, hours and details.
+	Entry []byte `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	// The excerpt.
+	Excerpt       [][]byte `protobuf:"bytes,4,rep,name=excerpt,proto3" json:"excerpt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SegmentExcerpt) Reset() {
+	*x = SegmentExcerpt{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SegmentExcerpt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SegmentExcerpt) ProtoMessage() {}
+
+func (x *SegmentExcerpt) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SegmentExcerpt.ProtoReflect.Descriptor instead.
+func (*SegmentExcerpt) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SegmentExcerpt) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *SegmentExcerpt) GetDay() uint32 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *SegmentExcerpt) GetEntry() []byte {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+func (x *SegmentExcerpt) GetExcerpt() [][]byte {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
+}
+
+// A twin's latest private samples.
+type FindLatestResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The private series that the twin's access rules show to the caller.
+	Series []*LatestOfSeries `protobuf:"bytes,1,rep,name=series,proto3" json:"series,omitempty"`
+	// The leaves with their latest samples. A series without one here needs its claim.
+	Segments      []*SegmentExcerpt `protobuf:"bytes,2,rep,name=segments,proto3" json:"segments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindLatestResponse) Reset() {
+	*x = FindLatestResponse{}
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindLatestResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindLatestResponse) ProtoMessage() {}
+
+func (x *FindLatestResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindLatestResponse.ProtoReflect.Descriptor instead.
+func (*FindLatestResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FindLatestResponse) GetSeries() []*LatestOfSeries {
+	if x != nil {
+		return x.Series
+	}
+	return nil
+}
+
+func (x *FindLatestResponse) GetSegments() []*SegmentExcerpt {
+	if x != nil {
+		return x.Segments
+	}
+	return nil
+}
+
 // A file that no transaction has committed to yet.
 type StagedSegment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -45,7 +620,7 @@ type StagedSegment struct {
 
 func (x *StagedSegment) Reset() {
 	*x = StagedSegment{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[0]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -57,7 +632,7 @@ func (x *StagedSegment) String() string {
 func (*StagedSegment) ProtoMessage() {}
 
 func (x *StagedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[0]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -70,7 +645,7 @@ func (x *StagedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StagedSegment.ProtoReflect.Descriptor instead.
 func (*StagedSegment) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{0}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StagedSegment) GetOperation() isStagedSegment_Operation {
@@ -155,7 +730,7 @@ type StageSegmentRequest struct {
 
 func (x *StageSegmentRequest) Reset() {
 	*x = StageSegmentRequest{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[1]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -167,7 +742,7 @@ func (x *StageSegmentRequest) String() string {
 func (*StageSegmentRequest) ProtoMessage() {}
 
 func (x *StageSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[1]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -180,7 +755,7 @@ func (x *StageSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSegmentRequest.ProtoReflect.Descriptor instead.
 func (*StageSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{1}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StageSegmentRequest) GetPart() isStageSegmentRequest_Part {
@@ -244,7 +819,7 @@ type StageSegmentResponse struct {
 
 func (x *StageSegmentResponse) Reset() {
 	*x = StageSegmentResponse{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[2]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -256,7 +831,7 @@ func (x *StageSegmentResponse) String() string {
 func (*StageSegmentResponse) ProtoMessage() {}
 
 func (x *StageSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[2]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -269,7 +844,7 @@ func (x *StageSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSegmentResponse.ProtoReflect.Descriptor instead.
 func (*StageSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{2}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StageSegmentResponse) GetHolders() []string {
@@ -296,7 +871,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[3]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +883,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[3]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +896,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{3}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListSegmentsRequest) GetCollection() string {
@@ -366,7 +941,7 @@ type ListSegmentsResponse struct {
 
 func (x *ListSegmentsResponse) Reset() {
 	*x = ListSegmentsResponse{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[4]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +953,7 @@ func (x *ListSegmentsResponse) String() string {
 func (*ListSegmentsResponse) ProtoMessage() {}
 
 func (x *ListSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[4]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +966,7 @@ func (x *ListSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{4}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListSegmentsResponse) GetEntries() [][]byte {
@@ -431,7 +1006,7 @@ type ReadSegmentRequest struct {
 
 func (x *ReadSegmentRequest) Reset() {
 	*x = ReadSegmentRequest{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[5]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +1018,7 @@ func (x *ReadSegmentRequest) String() string {
 func (*ReadSegmentRequest) ProtoMessage() {}
 
 func (x *ReadSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[5]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +1031,7 @@ func (x *ReadSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSegmentRequest.ProtoReflect.Descriptor instead.
 func (*ReadSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{5}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadSegmentRequest) GetCollection() string {
@@ -512,7 +1087,7 @@ type ReadSegmentResponse struct {
 
 func (x *ReadSegmentResponse) Reset() {
 	*x = ReadSegmentResponse{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +1099,7 @@ func (x *ReadSegmentResponse) String() string {
 func (*ReadSegmentResponse) ProtoMessage() {}
 
 func (x *ReadSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +1112,7 @@ func (x *ReadSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSegmentResponse.ProtoReflect.Descriptor instead.
 func (*ReadSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{6}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadSegmentResponse) GetChunk() []byte {
@@ -564,7 +1139,7 @@ type ConfirmErasuresRequest struct {
 
 func (x *ConfirmErasuresRequest) Reset() {
 	*x = ConfirmErasuresRequest{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +1151,7 @@ func (x *ConfirmErasuresRequest) String() string {
 func (*ConfirmErasuresRequest) ProtoMessage() {}
 
 func (x *ConfirmErasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +1164,7 @@ func (x *ConfirmErasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmErasuresRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmErasuresRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{7}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConfirmErasuresRequest) GetMirror() string {
@@ -631,7 +1206,7 @@ type ConfirmErasuresResponse struct {
 
 func (x *ConfirmErasuresResponse) Reset() {
 	*x = ConfirmErasuresResponse{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +1218,7 @@ func (x *ConfirmErasuresResponse) String() string {
 func (*ConfirmErasuresResponse) ProtoMessage() {}
 
 func (x *ConfirmErasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +1231,7 @@ func (x *ConfirmErasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmErasuresResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmErasuresResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{8}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConfirmErasuresResponse) GetTimeUs() int64 {
@@ -681,7 +1256,7 @@ type GetCollectionStatusRequest struct {
 
 func (x *GetCollectionStatusRequest) Reset() {
 	*x = GetCollectionStatusRequest{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +1268,7 @@ func (x *GetCollectionStatusRequest) String() string {
 func (*GetCollectionStatusRequest) ProtoMessage() {}
 
 func (x *GetCollectionStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +1281,7 @@ func (x *GetCollectionStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetCollectionStatusRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{9}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetCollectionStatusRequest) GetCollection() string {
@@ -741,7 +1316,7 @@ type GetCollectionStatusResponse struct {
 
 func (x *GetCollectionStatusResponse) Reset() {
 	*x = GetCollectionStatusResponse{}
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +1328,7 @@ func (x *GetCollectionStatusResponse) String() string {
 func (*GetCollectionStatusResponse) ProtoMessage() {}
 
 func (x *GetCollectionStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_segment_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_segment_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +1341,7 @@ func (x *GetCollectionStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetCollectionStatusResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{10}
+	return file_twinledger_v1_segment_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetCollectionStatusResponse) GetHolders() []*HolderAnswer {
@@ -780,7 +1355,50 @@ var File_twinledger_v1_segment_service_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_segment_service_proto_rawDesc = "" +
 	"\n" +
-	"#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\x1a\x1ftwinledger/v1/write_terms.proto\"\xd4\x01\n" +
+	"#twinledger/v1/segment_service.proto\x12\rtwinledger.v1\x1a#twinledger/v1/content_service.proto\x1a\"twinledger/v1/private_series.proto\x1a\x1ftwinledger/v1/write_terms.proto\"\xcc\x01\n" +
+	"\x12ReadExcerptRequest\x126\n" +
+	"\asegment\x18\x01 \x01(\v2\x1c.twinledger.v1.CommitSegmentR\asegment\x12\x16\n" +
+	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\rR\x05index\x12\x19\n" +
+	"\btwin_ids\x18\x04 \x03(\tR\atwinIds\x12\x16\n" +
+	"\x06prefix\x18\x05 \x01(\tR\x06prefix\x12\x1d\n" +
+	"\n" +
+	"first_twin\x18\x06 \x01(\x04R\tfirstTwin\"]\n" +
+	"\aOmitted\x12\x16\n" +
+	"\x06author\x18\x01 \x01(\tR\x06author\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x10\n" +
+	"\x03day\x18\x03 \x01(\rR\x03day\x12\x14\n" +
+	"\x05hours\x18\x04 \x01(\rR\x05hours\"\x86\x01\n" +
+	"\rWatchedSeries\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
+	"\x06series\x18\x02 \x01(\tR\x06series\x12\x12\n" +
+	"\x04slot\x18\x03 \x01(\x04R\x04slot\x120\n" +
+	"\aomitted\x18\x04 \x03(\v2\x16.twinledger.v1.OmittedR\aomitted\"\xc1\x01\n" +
+	"\x13ReadExcerptResponse\x124\n" +
+	"\x06series\x18\x01 \x03(\v2\x1c.twinledger.v1.WatchedSeriesR\x06series\x12\x18\n" +
+	"\aexcerpt\x18\x02 \x03(\fR\aexcerpt\x12\x18\n" +
+	"\acounted\x18\x03 \x03(\x04R\acounted\x12#\n" +
+	"\rsealed_number\x18\x04 \x01(\x04R\fsealedNumber\x12\x1b\n" +
+	"\tnext_twin\x18\x05 \x01(\x04R\bnextTwin\"K\n" +
+	"\x11FindLatestRequest\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x1d\n" +
+	"\n" +
+	"min_height\x18\x02 \x01(\x04R\tminHeight\"\x93\x01\n" +
+	"\x0eLatestOfSeries\x12\x16\n" +
+	"\x06series\x18\x01 \x01(\tR\x06series\x12\x1a\n" +
+	"\bbindings\x18\x02 \x03(\rR\bbindings\x12\x1b\n" +
+	"\tbefore_us\x18\x03 \x01(\x03R\bbeforeUs\x120\n" +
+	"\aomitted\x18\x04 \x03(\v2\x16.twinledger.v1.OmittedR\aomitted\"r\n" +
+	"\x0eSegmentExcerpt\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12\x10\n" +
+	"\x03day\x18\x02 \x01(\rR\x03day\x12\x14\n" +
+	"\x05entry\x18\x03 \x01(\fR\x05entry\x12\x18\n" +
+	"\aexcerpt\x18\x04 \x03(\fR\aexcerpt\"\x86\x01\n" +
+	"\x12FindLatestResponse\x125\n" +
+	"\x06series\x18\x01 \x03(\v2\x1d.twinledger.v1.LatestOfSeriesR\x06series\x129\n" +
+	"\bsegments\x18\x02 \x03(\v2\x1d.twinledger.v1.SegmentExcerptR\bsegments\"\xd4\x01\n" +
 	"\rStagedSegment\x128\n" +
 	"\asegment\x18\x01 \x01(\v2\x1c.twinledger.v1.CommitSegmentH\x00R\asegment\x12,\n" +
 	"\x04seal\x18\x02 \x01(\v2\x16.twinledger.v1.SealDayH\x00R\x04seal\x12\x16\n" +
@@ -833,13 +1451,17 @@ const file_twinledger_v1_segment_service_proto_rawDesc = "" +
 	"\n" +
 	"min_height\x18\x03 \x01(\x04R\tminHeight\"T\n" +
 	"\x1bGetCollectionStatusResponse\x125\n" +
-	"\aholders\x18\x01 \x03(\v2\x1b.twinledger.v1.HolderAnswerR\aholders2\xa9\x05\n" +
+	"\aholders\x18\x01 \x03(\v2\x1b.twinledger.v1.HolderAnswerR\aholders2\xa8\a\n" +
 	"\x0eSegmentService\x12Z\n" +
 	"\rGetWriteTerms\x12#.twinledger.v1.GetWriteTermsRequest\x1a$.twinledger.v1.GetWriteTermsResponse\x12]\n" +
-	"\x0eFindBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12[\n" +
+	"\x0eFindBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12T\n" +
+	"\vFindSegment\x12!.twinledger.v1.FindSegmentRequest\x1a\".twinledger.v1.FindSegmentResponse\x12[\n" +
 	"\fStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x010\x01\x12W\n" +
 	"\fListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n" +
-	"\vReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12`\n" +
+	"\vReadSegment\x12!.twinledger.v1.ReadSegmentRequest\x1a\".twinledger.v1.ReadSegmentResponse0\x01\x12T\n" +
+	"\vReadExcerpt\x12!.twinledger.v1.ReadExcerptRequest\x1a\".twinledger.v1.ReadExcerptResponse\x12Q\n" +
+	"\n" +
+	"FindLatest\x12 .twinledger.v1.FindLatestRequest\x1a!.twinledger.v1.FindLatestResponse\x12`\n" +
 	"\x0fConfirmErasures\x12%.twinledger.v1.ConfirmErasuresRequest\x1a&.twinledger.v1.ConfirmErasuresResponse\x12l\n" +
 	"\x13GetCollectionStatus\x12).twinledger.v1.GetCollectionStatusRequest\x1a*.twinledger.v1.GetCollectionStatusResponseBCB\x13SegmentServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
 
@@ -855,51 +1477,73 @@ func file_twinledger_v1_segment_service_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_segment_service_proto_rawDescData
 }
 
-var file_twinledger_v1_segment_service_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_twinledger_v1_segment_service_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_twinledger_v1_segment_service_proto_goTypes = []any{
-	(*StagedSegment)(nil),               // 0: twinledger.v1.StagedSegment
-	(*StageSegmentRequest)(nil),         // 1: twinledger.v1.StageSegmentRequest
-	(*StageSegmentResponse)(nil),        // 2: twinledger.v1.StageSegmentResponse
-	(*ListSegmentsRequest)(nil),         // 3: twinledger.v1.ListSegmentsRequest
-	(*ListSegmentsResponse)(nil),        // 4: twinledger.v1.ListSegmentsResponse
-	(*ReadSegmentRequest)(nil),          // 5: twinledger.v1.ReadSegmentRequest
-	(*ReadSegmentResponse)(nil),         // 6: twinledger.v1.ReadSegmentResponse
-	(*ConfirmErasuresRequest)(nil),      // 7: twinledger.v1.ConfirmErasuresRequest
-	(*ConfirmErasuresResponse)(nil),     // 8: twinledger.v1.ConfirmErasuresResponse
-	(*GetCollectionStatusRequest)(nil),  // 9: twinledger.v1.GetCollectionStatusRequest
-	(*GetCollectionStatusResponse)(nil), // 10: twinledger.v1.GetCollectionStatusResponse
-	(*CommitSegment)(nil),               // 11: twinledger.v1.CommitSegment
-	(*SealDay)(nil),                     // 12: twinledger.v1.SealDay
-	(*HolderAnswer)(nil),                // 13: twinledger.v1.HolderAnswer
-	(*GetWriteTermsRequest)(nil),        // 14: twinledger.v1.GetWriteTermsRequest
-	(*FindBlindRulesRequest)(nil),       // 15: twinledger.v1.FindBlindRulesRequest
-	(*GetWriteTermsResponse)(nil),       // 16: twinledger.v1.GetWriteTermsResponse
-	(*FindBlindRulesResponse)(nil),      // 17: twinledger.v1.FindBlindRulesResponse
+	(*ReadExcerptRequest)(nil),          // 0: twinledger.v1.ReadExcerptRequest
+	(*Omitted)(nil),                     // 1: twinledger.v1.Omitted
+	(*WatchedSeries)(nil),               // 2: twinledger.v1.WatchedSeries
+	(*ReadExcerptResponse)(nil),         // 3: twinledger.v1.ReadExcerptResponse
+	(*FindLatestRequest)(nil),           // 4: twinledger.v1.FindLatestRequest
+	(*LatestOfSeries)(nil),              // 5: twinledger.v1.LatestOfSeries
+	(*SegmentExcerpt)(nil),              // 6: twinledger.v1.SegmentExcerpt
+	(*FindLatestResponse)(nil),          // 7: twinledger.v1.FindLatestResponse
+	(*StagedSegment)(nil),               // 8: twinledger.v1.StagedSegment
+	(*StageSegmentRequest)(nil),         // 9: twinledger.v1.StageSegmentRequest
+	(*StageSegmentResponse)(nil),        // 10: twinledger.v1.StageSegmentResponse
+	(*ListSegmentsRequest)(nil),         // 11: twinledger.v1.ListSegmentsRequest
+	(*ListSegmentsResponse)(nil),        // 12: twinledger.v1.ListSegmentsResponse
+	(*ReadSegmentRequest)(nil),          // 13: twinledger.v1.ReadSegmentRequest
+	(*ReadSegmentResponse)(nil),         // 14: twinledger.v1.ReadSegmentResponse
+	(*ConfirmErasuresRequest)(nil),      // 15: twinledger.v1.ConfirmErasuresRequest
+	(*ConfirmErasuresResponse)(nil),     // 16: twinledger.v1.ConfirmErasuresResponse
+	(*GetCollectionStatusRequest)(nil),  // 17: twinledger.v1.GetCollectionStatusRequest
+	(*GetCollectionStatusResponse)(nil), // 18: twinledger.v1.GetCollectionStatusResponse
+	(*CommitSegment)(nil),               // 19: twinledger.v1.CommitSegment
+	(*SealDay)(nil),                     // 20: twinledger.v1.SealDay
+	(*HolderAnswer)(nil),                // 21: twinledger.v1.HolderAnswer
+	(*GetWriteTermsRequest)(nil),        // 22: twinledger.v1.GetWriteTermsRequest
+	(*FindBlindRulesRequest)(nil),       // 23: twinledger.v1.FindBlindRulesRequest
+	(*FindSegmentRequest)(nil),          // 24: twinledger.v1.FindSegmentRequest
+	(*GetWriteTermsResponse)(nil),       // 25: twinledger.v1.GetWriteTermsResponse
+	(*FindBlindRulesResponse)(nil),      // 26: twinledger.v1.FindBlindRulesResponse
+	(*FindSegmentResponse)(nil),         // 27: twinledger.v1.FindSegmentResponse
 }
 var file_twinledger_v1_segment_service_proto_depIdxs = []int32{
-	11, // 0: twinledger.v1.StagedSegment.segment:type_name -> twinledger.v1.CommitSegment
-	12, // 1: twinledger.v1.StagedSegment.seal:type_name -> twinledger.v1.SealDay
-	0,  // 2: twinledger.v1.StageSegmentRequest.start:type_name -> twinledger.v1.StagedSegment
-	13, // 3: twinledger.v1.GetCollectionStatusResponse.holders:type_name -> twinledger.v1.HolderAnswer
-	14, // 4: twinledger.v1.SegmentService.GetWriteTerms:input_type -> twinledger.v1.GetWriteTermsRequest
-	15, // 5: twinledger.v1.SegmentService.FindBlindRules:input_type -> twinledger.v1.FindBlindRulesRequest
-	1,  // 6: twinledger.v1.SegmentService.StageSegment:input_type -> twinledger.v1.StageSegmentRequest
-	3,  // 7: twinledger.v1.SegmentService.ListSegments:input_type -> twinledger.v1.ListSegmentsRequest
-	5,  // 8: twinledger.v1.SegmentService.ReadSegment:input_type -> twinledger.v1.ReadSegmentRequest
-	7,  // 9: twinledger.v1.SegmentService.ConfirmErasures:input_type -> twinledger.v1.ConfirmErasuresRequest
-	9,  // 10: twinledger.v1.SegmentService.GetCollectionStatus:input_type -> twinledger.v1.GetCollectionStatusRequest
-	16, // 11: twinledger.v1.SegmentService.GetWriteTerms:output_type -> twinledger.v1.GetWriteTermsResponse
-	17, // 12: twinledger.v1.SegmentService.FindBlindRules:output_type -> twinledger.v1.FindBlindRulesResponse
-	2,  // 13: twinledger.v1.SegmentService.StageSegment:output_type -> twinledger.v1.StageSegmentResponse
-	4,  // 14: twinledger.v1.SegmentService.ListSegments:output_type -> twinledger.v1.ListSegmentsResponse
-	6,  // 15: twinledger.v1.SegmentService.ReadSegment:output_type -> twinledger.v1.ReadSegmentResponse
-	8,  // 16: twinledger.v1.SegmentService.ConfirmErasures:output_type -> twinledger.v1.ConfirmErasuresResponse
-	10, // 17: twinledger.v1.SegmentService.GetCollectionStatus:output_type -> twinledger.v1.GetCollectionStatusResponse
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	19, // 0: twinledger.v1.ReadExcerptRequest.segment:type_name -> twinledger.v1.CommitSegment
+	1,  // 1: twinledger.v1.WatchedSeries.omitted:type_name -> twinledger.v1.Omitted
+	2,  // 2: twinledger.v1.ReadExcerptResponse.series:type_name -> twinledger.v1.WatchedSeries
+	1,  // 3: twinledger.v1.LatestOfSeries.omitted:type_name -> twinledger.v1.Omitted
+	5,  // 4: twinledger.v1.FindLatestResponse.series:type_name -> twinledger.v1.LatestOfSeries
+	6,  // 5: twinledger.v1.FindLatestResponse.segments:type_name -> twinledger.v1.SegmentExcerpt
+	19, // 6: twinledger.v1.StagedSegment.segment:type_name -> twinledger.v1.CommitSegment
+	20, // 7: twinledger.v1.StagedSegment.seal:type_name -> twinledger.v1.SealDay
+	8,  // 8: twinledger.v1.StageSegmentRequest.start:type_name -> twinledger.v1.StagedSegment
+	21, // 9: twinledger.v1.GetCollectionStatusResponse.holders:type_name -> twinledger.v1.HolderAnswer
+	22, // 10: twinledger.v1.SegmentService.GetWriteTerms:input_type -> twinledger.v1.GetWriteTermsRequest
+	23, // 11: twinledger.v1.SegmentService.FindBlindRules:input_type -> twinledger.v1.FindBlindRulesRequest
+	24, // 12: twinledger.v1.SegmentService.FindSegment:input_type -> twinledger.v1.FindSegmentRequest
+	9,  // 13: twinledger.v1.SegmentService.StageSegment:input_type -> twinledger.v1.StageSegmentRequest
+	11, // 14: twinledger.v1.SegmentService.ListSegments:input_type -> twinledger.v1.ListSegmentsRequest
+	13, // 15: twinledger.v1.SegmentService.ReadSegment:input_type -> twinledger.v1.ReadSegmentRequest
+	0,  // 16: twinledger.v1.SegmentService.ReadExcerpt:input_type -> twinledger.v1.ReadExcerptRequest
+	4,  // 17: twinledger.v1.SegmentService.FindLatest:input_type -> twinledger.v1.FindLatestRequest
+	15, // 18: twinledger.v1.SegmentService.ConfirmErasures:input_type -> twinledger.v1.ConfirmErasuresRequest
+	17, // 19: twinledger.v1.SegmentService.GetCollectionStatus:input_type -> twinledger.v1.GetCollectionStatusRequest
+	25, // 20: twinledger.v1.SegmentService.GetWriteTerms:output_type -> twinledger.v1.GetWriteTermsResponse
+	26, // 21: twinledger.v1.SegmentService.FindBlindRules:output_type -> twinledger.v1.FindBlindRulesResponse
+	27, // 22: twinledger.v1.SegmentService.FindSegment:output_type -> twinledger.v1.FindSegmentResponse
+	10, // 23: twinledger.v1.SegmentService.StageSegment:output_type -> twinledger.v1.StageSegmentResponse
+	12, // 24: twinledger.v1.SegmentService.ListSegments:output_type -> twinledger.v1.ListSegmentsResponse
+	14, // 25: twinledger.v1.SegmentService.ReadSegment:output_type -> twinledger.v1.ReadSegmentResponse
+	3,  // 26: twinledger.v1.SegmentService.ReadExcerpt:output_type -> twinledger.v1.ReadExcerptResponse
+	7,  // 27: twinledger.v1.SegmentService.FindLatest:output_type -> twinledger.v1.FindLatestResponse
+	16, // 28: twinledger.v1.SegmentService.ConfirmErasures:output_type -> twinledger.v1.ConfirmErasuresResponse
+	18, // 29: twinledger.v1.SegmentService.GetCollectionStatus:output_type -> twinledger.v1.GetCollectionStatusResponse
+	20, // [20:30] is the sub-list for method output_type
+	10, // [10:20] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_segment_service_proto_init() }
@@ -910,11 +1554,11 @@ func file_twinledger_v1_segment_service_proto_init() {
 	file_twinledger_v1_content_service_proto_init()
 	file_twinledger_v1_private_series_proto_init()
 	file_twinledger_v1_write_terms_proto_init()
-	file_twinledger_v1_segment_service_proto_msgTypes[0].OneofWrappers = []any{
+	file_twinledger_v1_segment_service_proto_msgTypes[8].OneofWrappers = []any{
 		(*StagedSegment_Segment)(nil),
 		(*StagedSegment_Seal)(nil),
 	}
-	file_twinledger_v1_segment_service_proto_msgTypes[1].OneofWrappers = []any{
+	file_twinledger_v1_segment_service_proto_msgTypes[9].OneofWrappers = []any{
 		(*StageSegmentRequest_Start)(nil),
 		(*StageSegmentRequest_Chunk)(nil),
 	}
@@ -924,7 +1568,7 @@ func file_twinledger_v1_segment_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_segment_service_proto_rawDesc), len(file_twinledger_v1_segment_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

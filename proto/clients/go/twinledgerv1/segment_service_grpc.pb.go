@@ -23,9 +23,12 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	SegmentService_GetWriteTerms_FullMethodName       = "/twinledger.v1.SegmentService/GetWriteTerms"
 	SegmentService_FindBlindRules_FullMethodName      = "/twinledger.v1.SegmentService/FindBlindRules"
+	SegmentService_FindSegment_FullMethodName         = "/twinledger.v1.SegmentService/FindSegment"
 	SegmentService_StageSegment_FullMethodName        = "/twinledger.v1.SegmentService/StageSegment"
 	SegmentService_ListSegments_FullMethodName        = "/twinledger.v1.SegmentService/ListSegments"
 	SegmentService_ReadSegment_FullMethodName         = "/twinledger.v1.SegmentService/ReadSegment"
+	SegmentService_ReadExcerpt_FullMethodName         = "/twinledger.v1.SegmentService/ReadExcerpt"
+	SegmentService_FindLatest_FullMethodName          = "/twinledger.v1.SegmentService/FindLatest"
 	SegmentService_ConfirmErasures_FullMethodName     = "/twinledger.v1.SegmentService/ConfirmErasures"
 	SegmentService_GetCollectionStatus_FullMethodName = "/twinledger.v1.SegmentService/GetCollectionStatus"
 )
@@ -41,6 +44,8 @@ type SegmentServiceClient interface {
 	GetWriteTerms(ctx context.Context, in *GetWriteTermsRequest, opts ...grpc.CallOption) (*GetWriteTermsResponse, error)
 	// The rules that would read a private series after some operations.
 	FindBlindRules(ctx context.Context, in *FindBlindRulesRequest, opts ...grpc.CallOption) (*FindBlindRulesResponse, error)
+	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
+	FindSegment(ctx context.Context, in *FindSegmentRequest, opts ...grpc.CallOption) (*FindSegmentResponse, error)
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
 	// stream ends without an error once enough holders have it on disk.
 	StageSegment(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StageSegmentRequest, StageSegmentResponse], error)
@@ -48,6 +53,11 @@ type SegmentServiceClient interface {
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
 	// Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadSegmentResponse], error)
+	// Reads what a segment has for a watch. For readers, at a holder's node.
+	ReadExcerpt(ctx context.Context, in *ReadExcerptRequest, opts ...grpc.CallOption) (*ReadExcerptResponse, error)
+	// Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+	// OVERLOADED, the next call goes on with the search.
+	FindLatest(ctx context.Context, in *FindLatestRequest, opts ...grpc.CallOption) (*FindLatestResponse, error)
 	// Tells the own member's node how far a mirror has destroyed what was erased or has expired.
 	ConfirmErasures(ctx context.Context, in *ConfirmErasuresRequest, opts ...grpc.CallOption) (*ConfirmErasuresResponse, error)
 	// The statement of each holder of a collection.
@@ -76,6 +86,16 @@ func (c *segmentServiceClient) FindBlindRules(ctx context.Context, in *FindBlind
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FindBlindRulesResponse)
 	err := c.cc.Invoke(ctx, SegmentService_FindBlindRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *segmentServiceClient) FindSegment(ctx context.Context, in *FindSegmentRequest, opts ...grpc.CallOption) (*FindSegmentResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindSegmentResponse)
+	err := c.cc.Invoke(ctx, SegmentService_FindSegment_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +144,26 @@ func (c *segmentServiceClient) ReadSegment(ctx context.Context, in *ReadSegmentR
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SegmentService_ReadSegmentClient = grpc.ServerStreamingClient[ReadSegmentResponse]
 
+func (c *segmentServiceClient) ReadExcerpt(ctx context.Context, in *ReadExcerptRequest, opts ...grpc.CallOption) (*ReadExcerptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadExcerptResponse)
+	err := c.cc.Invoke(ctx, SegmentService_ReadExcerpt_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *segmentServiceClient) FindLatest(ctx context.Context, in *FindLatestRequest, opts ...grpc.CallOption) (*FindLatestResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindLatestResponse)
+	err := c.cc.Invoke(ctx, SegmentService_FindLatest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *segmentServiceClient) ConfirmErasures(ctx context.Context, in *ConfirmErasuresRequest, opts ...grpc.CallOption) (*ConfirmErasuresResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConfirmErasuresResponse)
@@ -155,6 +195,8 @@ type SegmentServiceServer interface {
 	GetWriteTerms(context.Context, *GetWriteTermsRequest) (*GetWriteTermsResponse, error)
 	// The rules that would read a private series after some operations.
 	FindBlindRules(context.Context, *FindBlindRulesRequest) (*FindBlindRulesResponse, error)
+	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
+	FindSegment(context.Context, *FindSegmentRequest) (*FindSegmentResponse, error)
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
 	// stream ends without an error once enough holders have it on disk.
 	StageSegment(grpc.BidiStreamingServer[StageSegmentRequest, StageSegmentResponse]) error
@@ -162,6 +204,11 @@ type SegmentServiceServer interface {
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)
 	// Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node.
 	ReadSegment(*ReadSegmentRequest, grpc.ServerStreamingServer[ReadSegmentResponse]) error
+	// Reads what a segment has for a watch. For readers, at a holder's node.
+	ReadExcerpt(context.Context, *ReadExcerptRequest) (*ReadExcerptResponse, error)
+	// Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+	// OVERLOADED, the next call goes on with the search.
+	FindLatest(context.Context, *FindLatestRequest) (*FindLatestResponse, error)
 	// Tells the own member's node how far a mirror has destroyed what was erased or has expired.
 	ConfirmErasures(context.Context, *ConfirmErasuresRequest) (*ConfirmErasuresResponse, error)
 	// The statement of each holder of a collection.
@@ -182,6 +229,9 @@ func (UnimplementedSegmentServiceServer) GetWriteTerms(context.Context, *GetWrit
 func (UnimplementedSegmentServiceServer) FindBlindRules(context.Context, *FindBlindRulesRequest) (*FindBlindRulesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindBlindRules not implemented")
 }
+func (UnimplementedSegmentServiceServer) FindSegment(context.Context, *FindSegmentRequest) (*FindSegmentResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindSegment not implemented")
+}
 func (UnimplementedSegmentServiceServer) StageSegment(grpc.BidiStreamingServer[StageSegmentRequest, StageSegmentResponse]) error {
 	return status.Error(codes.Unimplemented, "method StageSegment not implemented")
 }
@@ -190,6 +240,12 @@ func (UnimplementedSegmentServiceServer) ListSegments(context.Context, *ListSegm
 }
 func (UnimplementedSegmentServiceServer) ReadSegment(*ReadSegmentRequest, grpc.ServerStreamingServer[ReadSegmentResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadSegment not implemented")
+}
+func (UnimplementedSegmentServiceServer) ReadExcerpt(context.Context, *ReadExcerptRequest) (*ReadExcerptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadExcerpt not implemented")
+}
+func (UnimplementedSegmentServiceServer) FindLatest(context.Context, *FindLatestRequest) (*FindLatestResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindLatest not implemented")
 }
 func (UnimplementedSegmentServiceServer) ConfirmErasures(context.Context, *ConfirmErasuresRequest) (*ConfirmErasuresResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfirmErasures not implemented")
@@ -254,6 +310,24 @@ func _SegmentService_FindBlindRules_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SegmentService_FindSegment_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindSegmentRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentServiceServer).FindSegment(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentService_FindSegment_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentServiceServer).FindSegment(ctx, req.(*FindSegmentRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SegmentService_StageSegment_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(SegmentServiceServer).StageSegment(&grpc.GenericServerStream[StageSegmentRequest, StageSegmentResponse]{ServerStream: stream})
 }
@@ -289,6 +363,42 @@ func _SegmentService_ReadSegment_Handler(srv interface{}, stream grpc.ServerStre
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SegmentService_ReadSegmentServer = grpc.ServerStreamingServer[ReadSegmentResponse]
+
+func _SegmentService_ReadExcerpt_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadExcerptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentServiceServer).ReadExcerpt(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentService_ReadExcerpt_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentServiceServer).ReadExcerpt(ctx, req.(*ReadExcerptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SegmentService_FindLatest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindLatestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentServiceServer).FindLatest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentService_FindLatest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentServiceServer).FindLatest(ctx, req.(*FindLatestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _SegmentService_ConfirmErasures_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ConfirmErasuresRequest)
@@ -342,8 +452,20 @@ var SegmentService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _SegmentService_FindBlindRules_Handler,
 		},
 		{
+			MethodName: "FindSegment",
+			Handler:    _SegmentService_FindSegment_Handler,
+		},
+		{
 			MethodName: "ListSegments",
 			Handler:    _SegmentService_ListSegments_Handler,
+		},
+		{
+			MethodName: "ReadExcerpt",
+			Handler:    _SegmentService_ReadExcerpt_Handler,
+		},
+		{
+			MethodName: "FindLatest",
+			Handler:    _SegmentService_FindLatest_Handler,
 		},
 		{
 			MethodName: "ConfirmErasures",

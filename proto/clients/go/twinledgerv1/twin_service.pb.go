@@ -2364,7 +2364,10 @@ type WatchRequest struct {
 	// Only ids with this prefix.
 	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// Begin after this position; absent: after the newest block.
-	After         *Cursor `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	After *Cursor `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// Also send a notice of each segment that could hold private samples for this watch: an update
+	// without a twin, whose operation is commit_segment. SegmentService.ReadExcerpt has the samples.
+	Segments      bool `protobuf:"varint,4,opt,name=segments,proto3" json:"segments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2418,6 +2421,13 @@ func (x *WatchRequest) GetAfter() *Cursor {
 		return x.After
 	}
 	return nil
+}
+
+func (x *WatchRequest) GetSegments() bool {
+	if x != nil {
+		return x.Segments
+	}
+	return false
 }
 
 // Some updates, in chain order. A block without updates for the caller causes no message.
@@ -3723,11 +3733,12 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x05twins\x18\x01 \x03(\v2\x19.twinledger.v1.TracedTwinR\x05twins\x12G\n" +
 	"\rrelationships\x18\x02 \x03(\v2!.twinledger.v1.TracedRelationshipR\rrelationships\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12\x16\n" +
-	"\x06height\x18\x04 \x01(\x04R\x06height\"n\n" +
+	"\x06height\x18\x04 \x01(\x04R\x06height\"\x8a\x01\n" +
 	"\fWatchRequest\x12\x19\n" +
 	"\btwin_ids\x18\x01 \x03(\tR\atwinIds\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12+\n" +
-	"\x05after\x18\x03 \x01(\v2\x15.twinledger.v1.CursorR\x05after\"s\n" +
+	"\x05after\x18\x03 \x01(\v2\x15.twinledger.v1.CursorR\x05after\x12\x1a\n" +
+	"\bsegments\x18\x04 \x01(\bR\bsegments\"s\n" +
 	"\rWatchResponse\x123\n" +
 	"\aupdates\x18\x01 \x03(\v2\x19.twinledger.v1.TwinUpdateR\aupdates\x12-\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x15.twinledger.v1.CursorR\x06cursor\"+\n" +

@@ -563,7 +563,7 @@ func (x *BindingWriteTerms) GetRefusal() string {
 // Asks which rules would read a private series after some operations of the caller.
 type FindBlindRulesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Serialized operations. It looks at BindSeries, SetPrivateModel, AddRule and AcceptRule.
+	// Serialized operations: CreateTwin, BindSeries, SetPrivateModel, AddRule and AcceptRule.
 	Operations    [][]byte `protobuf:"bytes,1,rep,name=operations,proto3" json:"operations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -725,6 +725,125 @@ func (x *BlindRule) GetSeries() string {
 	return ""
 }
 
+// Asks what became of a segment's transaction, which the nodes may have forgotten.
+type FindSegmentRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The segment's collection.
+	Collection string `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// Its day.
+	Day uint32 `protobuf:"varint,2,opt,name=day,proto3" json:"day,omitempty"`
+	// The transaction's id, 32 bytes.
+	TransactionId []byte `protobuf:"bytes,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// A height from before it was signed.
+	AfterHeight   uint64 `protobuf:"varint,4,opt,name=after_height,json=afterHeight,proto3" json:"after_height,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindSegmentRequest) Reset() {
+	*x = FindSegmentRequest{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindSegmentRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindSegmentRequest) ProtoMessage() {}
+
+func (x *FindSegmentRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindSegmentRequest.ProtoReflect.Descriptor instead.
+func (*FindSegmentRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FindSegmentRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *FindSegmentRequest) GetDay() uint32 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *FindSegmentRequest) GetTransactionId() []byte {
+	if x != nil {
+		return x.TransactionId
+	}
+	return nil
+}
+
+func (x *FindSegmentRequest) GetAfterHeight() uint64 {
+	if x != nil {
+		return x.AfterHeight
+	}
+	return 0
+}
+
+// The answer, which includes all that was acknowledged before the call.
+type FindSegmentResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the day has a segment of that transaction.
+	IsCommitted   bool `protobuf:"varint,1,opt,name=is_committed,json=isCommitted,proto3" json:"is_committed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindSegmentResponse) Reset() {
+	*x = FindSegmentResponse{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindSegmentResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindSegmentResponse) ProtoMessage() {}
+
+func (x *FindSegmentResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindSegmentResponse.ProtoReflect.Descriptor instead.
+func (*FindSegmentResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FindSegmentResponse) GetIsCommitted() bool {
+	if x != nil {
+		return x.IsCommitted
+	}
+	return false
+}
+
 var File_twinledger_v1_write_terms_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_write_terms_proto_rawDesc = "" +
@@ -790,7 +909,16 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"\tBlindRule\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\rR\toperation\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x16\n" +
-	"\x06series\x18\x03 \x01(\tR\x06seriesB?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
+	"\x06series\x18\x03 \x01(\tR\x06series\"\x90\x01\n" +
+	"\x12FindSegmentRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12\x10\n" +
+	"\x03day\x18\x02 \x01(\rR\x03day\x12%\n" +
+	"\x0etransaction_id\x18\x03 \x01(\fR\rtransactionId\x12!\n" +
+	"\fafter_height\x18\x04 \x01(\x04R\vafterHeight\"8\n" +
+	"\x13FindSegmentResponse\x12!\n" +
+	"\fis_committed\x18\x01 \x01(\bR\visCommittedB?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
 
 var (
 	file_twinledger_v1_write_terms_proto_rawDescOnce sync.Once
@@ -804,7 +932,7 @@ func file_twinledger_v1_write_terms_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_write_terms_proto_rawDescData
 }
 
-var file_twinledger_v1_write_terms_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_twinledger_v1_write_terms_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_twinledger_v1_write_terms_proto_goTypes = []any{
 	(*NamedSeries)(nil),            // 0: twinledger.v1.NamedSeries
 	(*GetWriteTermsRequest)(nil),   // 1: twinledger.v1.GetWriteTermsRequest
@@ -815,6 +943,8 @@ var file_twinledger_v1_write_terms_proto_goTypes = []any{
 	(*FindBlindRulesRequest)(nil),  // 6: twinledger.v1.FindBlindRulesRequest
 	(*FindBlindRulesResponse)(nil), // 7: twinledger.v1.FindBlindRulesResponse
 	(*BlindRule)(nil),              // 8: twinledger.v1.BlindRule
+	(*FindSegmentRequest)(nil),     // 9: twinledger.v1.FindSegmentRequest
+	(*FindSegmentResponse)(nil),    // 10: twinledger.v1.FindSegmentResponse
 }
 var file_twinledger_v1_write_terms_proto_depIdxs = []int32{
 	0, // 0: twinledger.v1.GetWriteTermsRequest.twins:type_name -> twinledger.v1.NamedSeries
@@ -841,7 +971,7 @@ func file_twinledger_v1_write_terms_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_write_terms_proto_rawDesc), len(file_twinledger_v1_write_terms_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -103,10 +103,7 @@ export interface Twin {
   readonly desired: Record<string, Value>;
   readonly properties: readonly Property[];
   readonly relationships: readonly Relationship[];
-  /** Its public series. */
   readonly series: readonly Series[];
-  /** The names of its private series. Their samples are read and written through REST. */
-  readonly privateSeries: readonly string[];
   /** Its newest requests, open or not, ordered by number. */
   readonly commands: readonly Command[];
   /** The paths of its private properties, erased or not, and files, which this client does not read. */
@@ -170,7 +167,7 @@ type Part =
   | Omit<verified.PropertyLeaf, "key" | "fields">
   | Omit<verified.RelationshipLeaf, "key" | "fields">
   | Omit<verified.SeriesLeaf, "key" | "fields">
-  | Pick<verified.PrivateSeriesLeaf, "kind" | "name">
+  | Pick<verified.PrivateSeriesLeaf, "kind">
   | Omit<verified.CommandLeaf, "key" | "fields">
   | (Pick<verified.ContentLeaf, "kind" | "path" | "readers"> & {
       holders: readonly { member: string }[];
@@ -263,7 +260,8 @@ export function twinOf(
     const wasHeld = reader !== owner && holders.some(({ member }) => member === reader);
     return wasHeld || !isPublic(path, properties);
   });
-  const privateSeries = ofKind("private series").map(({ name }) => pathName(name));
+  // An honest node refuses such a twin itself. Its last public sample would pass for the latest.
+  if (ofKind("private series").length) fail("PROTOCOL_UNKNOWN", `${id} has a private series`);
   return {
     id,
     name: twinName(id),
@@ -281,10 +279,7 @@ export function twinOf(
       properties: fromCanonical(each.properties) as Record<string, Value>,
       origin: originOf(each.origin),
     })),
-    series: ofKind("series")
-      .map(seriesOf)
-      .filter(({ name }) => !privateSeries.includes(name)),
-    privateSeries,
+    series: ofKind("series").map(seriesOf),
     commands: ofKind("command")
       .map((each) => commandOf(id, each))
       .sort((a, b) => a.number - b.number),
@@ -335,7 +330,6 @@ export function twinOfMessage(twin: wire.Twin, height: bigint, reader: string): 
     ...twin.commands.map(
       (it): Part => ({ ...valued(it), kind: "command", result: fromWire(it.result) }),
     ),
-    ...twin.privateSeries.map(({ name }): Part => ({ name, kind: "private series" })),
     ...twin.contents.map((it): Part => ({ ...it, kind: "content" })),
     ...twin.relationships.map((it): Part => {
       const properties = it.properties ? fromWire(it.properties) : new Map();

@@ -139,6 +139,7 @@ export type Code =
   | "CONTENT_MISMATCH"
   | "CONTENT_UNAVAILABLE"
   | "CONTENT_LOST"
+  | "ERASURE_UNCONFIRMED"
   | "HOLDER_REFUSED"
   | "CONTENT_QUOTA"
   | "CONTENT_DISK_FULL"
@@ -527,6 +528,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   CONTENT_MISMATCH: {"sentence": "The bytes are not those that the ledger vouches for", "nextStep": "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed."},
   CONTENT_UNAVAILABLE: {"sentence": "No holder can deliver the private value or file now", "nextStep": "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", "waitingHelps": true},
   CONTENT_LOST: {"sentence": "No member of the consortium has the private value or file any more", "nextStep": "Ask whoever kept a copy to set or attach it again."},
+  ERASURE_UNCONFIRMED: {"sentence": "The destruction of the private data is not confirmed", "nextStep": "Ask the holders to start their nodes and mirrors; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` shows who owes a confirmation."},
   HOLDER_REFUSED: {"sentence": "Too few holders stored the private value or file, so nothing was changed", "nextStep": "Try again when they can take it, or accept a single copy for now with --copies 1.", "waitingHelps": true},
   CONTENT_QUOTA: {"sentence": "The node holds as much from this member as its operator allows", "nextStep": "Erase private values or files that are not needed, or ask the operator to raise the quota."},
   CONTENT_DISK_FULL: {"sentence": "The node has no room for more private values and files", "nextStep": "Its operator must free or add disk space. The rest of the ledger goes on.", "waitingHelps": true},

@@ -1,6 +1,6 @@
 /** Verifies one request away from the page, which ends this worker to cancel it. */
 
-import { toHex } from "../core/bytes.js";
+import { startsWith, toHex } from "../core/bytes.js";
 import { type Code, LedgerError } from "../core/errors.js";
 import { hash } from "../core/hashes.js";
 import { MAX_BYTES } from "../verify/bundle.js";
@@ -41,6 +41,11 @@ async function judge(request: Request): Promise<Verdict> {
     return { kind: "unchecked", reason };
   }
   const proof = await read(request.proof);
+  if (startsWith(proof, "twinledger-erasure/")) {
+    const reason =
+      "This file is about an erasure. Only the command twinledger verify checks those.";
+    return { kind: "unchecked", reason };
+  }
   const trustedHead = request.trustedHead && (await read(request.trustedHead));
   const recovery = request.recovery && (await read(request.recovery));
   const file = attached && { name: attached.name, bytes: await read(attached, attached.size) };

@@ -10,7 +10,7 @@ import type { HolderAnswer } from "./content_service_pb.js";
 import { file_twinledger_v1_content_service } from "./content_service_pb.js";
 import type { CommitSegment, SealDay } from "./private_series_pb.js";
 import { file_twinledger_v1_private_series } from "./private_series_pb.js";
-import type { FindBlindRulesRequestSchema, FindBlindRulesResponseSchema, GetWriteTermsRequestSchema, GetWriteTermsResponseSchema } from "./write_terms_pb.js";
+import type { FindBlindRulesRequestSchema, FindBlindRulesResponseSchema, FindSegmentRequestSchema, FindSegmentResponseSchema, GetWriteTermsRequestSchema, GetWriteTermsResponseSchema } from "./write_terms_pb.js";
 import { file_twinledger_v1_write_terms } from "./write_terms_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -18,7 +18,336 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/segment_service.proto.
  */
 export const file_twinledger_v1_segment_service: GenFile = /*@__PURE__*/
-  fileDesc("CiN0d2lubGVkZ2VyL3YxL3NlZ21lbnRfc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSKqAQoNU3RhZ2VkU2VnbWVudBIvCgdzZWdtZW50GAEgASgLMhwudHdpbmxlZGdlci52MS5Db21taXRTZWdtZW50SAASJgoEc2VhbBgCIAEoCzIWLnR3aW5sZWRnZXIudjEuU2VhbERheUgAEg4KBmF1dGhvchgDIAEoCRIMCgRzaXplGAQgASgEEhUKDWV4cGlyZXNfYXRfdXMYBSABKANCCwoJb3BlcmF0aW9uIm0KE1N0YWdlU2VnbWVudFJlcXVlc3QSLQoFc3RhcnQYASABKAsyHC50d2lubGVkZ2VyLnYxLlN0YWdlZFNlZ21lbnRIABIPCgVjaHVuaxgCIAEoDEgAEg4KBmNvcGllcxgDIAEoDUIGCgRwYXJ0IicKFFN0YWdlU2VnbWVudFJlc3BvbnNlEg8KB2hvbGRlcnMYASADKAkiWQoTTGlzdFNlZ21lbnRzUmVxdWVzdBISCgpjb2xsZWN0aW9uGAEgASgJEgsKA2RheRgCIAEoDRINCgVhZnRlchgDIAEoBBISCgptaW5faGVpZ2h0GAQgASgEIjUKFExpc3RTZWdtZW50c1Jlc3BvbnNlEg8KB2VudHJpZXMYASADKAwSDAoEc2VhbBgCIAEoBCJ3ChJSZWFkU2VnbWVudFJlcXVlc3QSEgoKY29sbGVjdGlvbhgBIAEoCRILCgNkYXkYAiABKA0SDgoGbnVtYmVyGAMgASgEEgwKBHNlYWwYBCABKAgSEgoKbWluX2hlaWdodBgFIAEoBBIOCgZtaXJyb3IYBiABKAkiJAoTUmVhZFNlZ21lbnRSZXNwb25zZRINCgVjaHVuaxgBIAEoDCJaChZDb25maXJtRXJhc3VyZXNSZXF1ZXN0Eg4KBm1pcnJvchgBIAEoCRIOCgZoZWlnaHQYAiABKAQSDwoHdGltZV91cxgDIAEoAxIPCgdyZXRpcmVkGAQgASgIIioKF0NvbmZpcm1FcmFzdXJlc1Jlc3BvbnNlEg8KB3RpbWVfdXMYASABKAMiVQoaR2V0Q29sbGVjdGlvblN0YXR1c1JlcXVlc3QSEgoKY29sbGVjdGlvbhgBIAEoCRIPCgd0d2luX2lkGAIgASgJEhIKCm1pbl9oZWlnaHQYAyABKAQiSwobR2V0Q29sbGVjdGlvblN0YXR1c1Jlc3BvbnNlEiwKB2hvbGRlcnMYASADKAsyGy50d2lubGVkZ2VyLnYxLkhvbGRlckFuc3dlcjKpBQoOU2VnbWVudFNlcnZpY2USWgoNR2V0V3JpdGVUZXJtcxIjLnR3aW5sZWRnZXIudjEuR2V0V3JpdGVUZXJtc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkdldFdyaXRlVGVybXNSZXNwb25zZRJdCg5GaW5kQmxpbmRSdWxlcxIkLnR3aW5sZWRnZXIudjEuRmluZEJsaW5kUnVsZXNSZXF1ZXN0GiUudHdpbmxlZGdlci52MS5GaW5kQmxpbmRSdWxlc1Jlc3BvbnNlElsKDFN0YWdlU2VnbWVudBIiLnR3aW5sZWRnZXIudjEuU3RhZ2VTZWdtZW50UmVxdWVzdBojLnR3aW5sZWRnZXIudjEuU3RhZ2VTZWdtZW50UmVzcG9uc2UoATABElcKDExpc3RTZWdtZW50cxIiLnR3aW5sZWRnZXIudjEuTGlzdFNlZ21lbnRzUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuTGlzdFNlZ21lbnRzUmVzcG9uc2USVgoLUmVhZFNlZ21lbnQSIS50d2lubGVkZ2VyLnYxLlJlYWRTZWdtZW50UmVxdWVzdBoiLnR3aW5sZWRnZXIudjEuUmVhZFNlZ21lbnRSZXNwb25zZTABEmAKD0NvbmZpcm1FcmFzdXJlcxIlLnR3aW5sZWRnZXIudjEuQ29uZmlybUVyYXN1cmVzUmVxdWVzdBomLnR3aW5sZWRnZXIudjEuQ29uZmlybUVyYXN1cmVzUmVzcG9uc2USbAoTR2V0Q29sbGVjdGlvblN0YXR1cxIpLnR3aW5sZWRnZXIudjEuR2V0Q29sbGVjdGlvblN0YXR1c1JlcXVlc3QaKi50d2lubGVkZ2VyLnYxLkdldENvbGxlY3Rpb25TdGF0dXNSZXNwb25zZUJDQhNTZWdtZW50U2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_content_service, file_twinledger_v1_private_series, file_twinledger_v1_write_terms]);
+  fileDesc("CiN0d2lubGVkZ2VyL3YxL3NlZ21lbnRfc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSKYAQoSUmVhZEV4Y2VycHRSZXF1ZXN0Ei0KB3NlZ21lbnQYASABKAsyHC50d2lubGVkZ2VyLnYxLkNvbW1pdFNlZ21lbnQSDgoGaGVpZ2h0GAIgASgEEg0KBWluZGV4GAMgASgNEhAKCHR3aW5faWRzGAQgAygJEg4KBnByZWZpeBgFIAEoCRISCgpmaXJzdF90d2luGAYgASgEIkMKB09taXR0ZWQSDgoGYXV0aG9yGAEgASgJEgwKBGNvZGUYAiABKAkSCwoDZGF5GAMgASgNEg0KBWhvdXJzGAQgASgNImcKDVdhdGNoZWRTZXJpZXMSDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSDAoEc2xvdBgDIAEoBBInCgdvbWl0dGVkGAQgAygLMhYudHdpbmxlZGdlci52MS5PbWl0dGVkIo8BChNSZWFkRXhjZXJwdFJlc3BvbnNlEiwKBnNlcmllcxgBIAMoCzIcLnR3aW5sZWRnZXIudjEuV2F0Y2hlZFNlcmllcxIPCgdleGNlcnB0GAIgAygMEg8KB2NvdW50ZWQYAyADKAQSFQoNc2VhbGVkX251bWJlchgEIAEoBBIRCgluZXh0X3R3aW4YBSABKAQiOAoRRmluZExhdGVzdFJlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRISCgptaW5faGVpZ2h0GAIgASgEIm4KDkxhdGVzdE9mU2VyaWVzEg4KBnNlcmllcxgBIAEoCRIQCghiaW5kaW5ncxgCIAMoDRIRCgliZWZvcmVfdXMYAyABKAMSJwoHb21pdHRlZBgEIAMoCzIWLnR3aW5sZWRnZXIudjEuT21pdHRlZCJRCg5TZWdtZW50RXhjZXJwdBISCgpjb2xsZWN0aW9uGAEgASgJEgsKA2RheRgCIAEoDRINCgVlbnRyeRgDIAEoDBIPCgdleGNlcnB0GAQgAygMInQKEkZpbmRMYXRlc3RSZXNwb25zZRItCgZzZXJpZXMYASADKAsyHS50d2lubGVkZ2VyLnYxLkxhdGVzdE9mU2VyaWVzEi8KCHNlZ21lbnRzGAIgAygLMh0udHdpbmxlZGdlci52MS5TZWdtZW50RXhjZXJwdCKqAQoNU3RhZ2VkU2VnbWVudBIvCgdzZWdtZW50GAEgASgLMhwudHdpbmxlZGdlci52MS5Db21taXRTZWdtZW50SAASJgoEc2VhbBgCIAEoCzIWLnR3aW5sZWRnZXIudjEuU2VhbERheUgAEg4KBmF1dGhvchgDIAEoCRIMCgRzaXplGAQgASgEEhUKDWV4cGlyZXNfYXRfdXMYBSABKANCCwoJb3BlcmF0aW9uIm0KE1N0YWdlU2VnbWVudFJlcXVlc3QSLQoFc3RhcnQYASABKAsyHC50d2lubGVkZ2VyLnYxLlN0YWdlZFNlZ21lbnRIABIPCgVjaHVuaxgCIAEoDEgAEg4KBmNvcGllcxgDIAEoDUIGCgRwYXJ0IicKFFN0YWdlU2VnbWVudFJlc3BvbnNlEg8KB2hvbGRlcnMYASADKAkiWQoTTGlzdFNlZ21lbnRzUmVxdWVzdBISCgpjb2xsZWN0aW9uGAEgASgJEgsKA2RheRgCIAEoDRINCgVhZnRlchgDIAEoBBISCgptaW5faGVpZ2h0GAQgASgEIjUKFExpc3RTZWdtZW50c1Jlc3BvbnNlEg8KB2VudHJpZXMYASADKAwSDAoEc2VhbBgCIAEoBCJ3ChJSZWFkU2VnbWVudFJlcXVlc3QSEgoKY29sbGVjdGlvbhgBIAEoCRILCgNkYXkYAiABKA0SDgoGbnVtYmVyGAMgASgEEgwKBHNlYWwYBCABKAgSEgoKbWluX2hlaWdodBgFIAEoBBIOCgZtaXJyb3IYBiABKAkiJAoTUmVhZFNlZ21lbnRSZXNwb25zZRINCgVjaHVuaxgBIAEoDCJaChZDb25maXJtRXJhc3VyZXNSZXF1ZXN0Eg4KBm1pcnJvchgBIAEoCRIOCgZoZWlnaHQYAiABKAQSDwoHdGltZV91cxgDIAEoAxIPCgdyZXRpcmVkGAQgASgIIioKF0NvbmZpcm1FcmFzdXJlc1Jlc3BvbnNlEg8KB3RpbWVfdXMYASABKAMiVQoaR2V0Q29sbGVjdGlvblN0YXR1c1JlcXVlc3QSEgoKY29sbGVjdGlvbhgBIAEoCRIPCgd0d2luX2lkGAIgASgJEhIKCm1pbl9oZWlnaHQYAyABKAQiSwobR2V0Q29sbGVjdGlvblN0YXR1c1Jlc3BvbnNlEiwKB2hvbGRlcnMYASADKAsyGy50d2lubGVkZ2VyLnYxLkhvbGRlckFuc3dlcjKoBwoOU2VnbWVudFNlcnZpY2USWgoNR2V0V3JpdGVUZXJtcxIjLnR3aW5sZWRnZXIudjEuR2V0V3JpdGVUZXJtc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkdldFdyaXRlVGVybXNSZXNwb25zZRJdCg5GaW5kQmxpbmRSdWxlcxIkLnR3aW5sZWRnZXIudjEuRmluZEJsaW5kUnVsZXNSZXF1ZXN0GiUudHdpbmxlZGdlci52MS5GaW5kQmxpbmRSdWxlc1Jlc3BvbnNlElQKC0ZpbmRTZWdtZW50EiEudHdpbmxlZGdlci52MS5GaW5kU2VnbWVudFJlcXVlc3QaIi50d2lubGVkZ2VyLnYxLkZpbmRTZWdtZW50UmVzcG9uc2USWwoMU3RhZ2VTZWdtZW50EiIudHdpbmxlZGdlci52MS5TdGFnZVNlZ21lbnRSZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdGFnZVNlZ21lbnRSZXNwb25zZSgBMAESVwoMTGlzdFNlZ21lbnRzEiIudHdpbmxlZGdlci52MS5MaXN0U2VnbWVudHNSZXF1ZXN0GiMudHdpbmxlZGdlci52MS5MaXN0U2VnbWVudHNSZXNwb25zZRJWCgtSZWFkU2VnbWVudBIhLnR3aW5sZWRnZXIudjEuUmVhZFNlZ21lbnRSZXF1ZXN0GiIudHdpbmxlZGdlci52MS5SZWFkU2VnbWVudFJlc3BvbnNlMAESVAoLUmVhZEV4Y2VycHQSIS50d2lubGVkZ2VyLnYxLlJlYWRFeGNlcnB0UmVxdWVzdBoiLnR3aW5sZWRnZXIudjEuUmVhZEV4Y2VycHRSZXNwb25zZRJRCgpGaW5kTGF0ZXN0EiAudHdpbmxlZGdlci52MS5GaW5kTGF0ZXN0UmVxdWVzdBohLnR3aW5sZWRnZXIudjEuRmluZExhdGVzdFJlc3BvbnNlEmAKD0NvbmZpcm1FcmFzdXJlcxIlLnR3aW5sZWRnZXIudjEuQ29uZmlybUVyYXN1cmVzUmVxdWVzdBomLnR3aW5sZWRnZXIudjEuQ29uZmlybUVyYXN1cmVzUmVzcG9uc2USbAoTR2V0Q29sbGVjdGlvblN0YXR1cxIpLnR3aW5sZWRnZXIudjEuR2V0Q29sbGVjdGlvblN0YXR1c1JlcXVlc3QaKi50d2lubGVkZ2VyLnYxLkdldENvbGxlY3Rpb25TdGF0dXNSZXNwb25zZUJDQhNTZWdtZW50U2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_content_service, file_twinledger_v1_private_series, file_twinledger_v1_write_terms]);
+
+/**
+ * Asks for the part of a segment that a watch is for.
+ *
+ * @generated from message twinledger.v1.ReadExcerptRequest
+ */
+export type ReadExcerptRequest = Message<"twinledger.v1.ReadExcerptRequest"> & {
+  /**
+   * The operation in the watch's notice.
+   *
+   * @generated from field: twinledger.v1.CommitSegment segment = 1;
+   */
+  segment?: CommitSegment | undefined;
+
+  /**
+   * Its block.
+   *
+   * @generated from field: uint64 height = 2;
+   */
+  height: bigint;
+
+  /**
+   * The position of its transaction in that block.
+   *
+   * @generated from field: uint32 index = 3;
+   */
+  index: number;
+
+  /**
+   * As in WatchRequest.
+   *
+   * @generated from field: repeated string twin_ids = 4;
+   */
+  twinIds: string[];
+
+  /**
+   * As in WatchRequest.
+   *
+   * @generated from field: string prefix = 5;
+   */
+  prefix: string;
+
+  /**
+   * The `next_twin` of the previous answer.
+   *
+   * @generated from field: uint64 first_twin = 6;
+   */
+  firstTwin: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.ReadExcerptRequest.
+ * Use `create(ReadExcerptRequestSchema)` to create a new message.
+ */
+export const ReadExcerptRequestSchema: GenMessage<ReadExcerptRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 0);
+
+/**
+ * A segment, or a part of one, that could hold samples of a series and does not count.
+ *
+ * @generated from message twinledger.v1.Omitted
+ */
+export type Omitted = Message<"twinledger.v1.Omitted"> & {
+  /**
+   * Its first author, if this node knows it.
+   *
+   * @generated from field: string author = 1;
+   */
+  author: string;
+
+  /**
+   * The error code. CONTENT_UNAVAILABLE: it is missing. SERIES_ERASED: it has expired.
+   *
+   * @generated from field: string code = 2;
+   */
+  code: string;
+
+  /**
+   * Its day, counted from 1970.
+   *
+   * @generated from field: uint32 day = 3;
+   */
+  day: number;
+
+  /**
+   * Bit h is set if it could hold the hour h.
+   *
+   * @generated from field: uint32 hours = 4;
+   */
+  hours: number;
+};
+
+/**
+ * Describes the message twinledger.v1.Omitted.
+ * Use `create(OmittedSchema)` to create a new message.
+ */
+export const OmittedSchema: GenMessage<Omitted> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 1);
+
+/**
+ * A binding for which a segment has something, or may have.
+ *
+ * @generated from message twinledger.v1.WatchedSeries
+ */
+export type WatchedSeries = Message<"twinledger.v1.WatchedSeries"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * The series.
+   *
+   * @generated from field: string series = 2;
+   */
+  series: string;
+
+  /**
+   * The binding's key, with the part 0.
+   *
+   * @generated from field: uint64 slot = 3;
+   */
+  slot: bigint;
+
+  /**
+   * What does not count.
+   *
+   * @generated from field: repeated twinledger.v1.Omitted omitted = 4;
+   */
+  omitted: Omitted[];
+};
+
+/**
+ * Describes the message twinledger.v1.WatchedSeries.
+ * Use `create(WatchedSeriesSchema)` to create a new message.
+ */
+export const WatchedSeriesSchema: GenMessage<WatchedSeries> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 2);
+
+/**
+ * The part of a segment for some twins.
+ *
+ * @generated from message twinledger.v1.ReadExcerptResponse
+ */
+export type ReadExcerptResponse = Message<"twinledger.v1.ReadExcerptResponse"> & {
+  /**
+   * The bindings that the caller may read, ascending.
+   *
+   * @generated from field: repeated twinledger.v1.WatchedSeries series = 1;
+   */
+  series: WatchedSeries[];
+
+  /**
+   * An excerpt with their leaves; empty if none counts.
+   *
+   * @generated from field: repeated bytes excerpt = 2;
+   */
+  excerpt: Uint8Array[];
+
+  /**
+   * The keys of the leaves that count.
+   *
+   * @generated from field: repeated uint64 counted = 3;
+   */
+  counted: bigint[];
+
+  /**
+   * The segment's number, if a seal has replaced it. A series' claim has its samples then.
+   *
+   * @generated from field: uint64 sealed_number = 4;
+   */
+  sealedNumber: bigint;
+
+  /**
+   * The number of the twin with which the next answer begins; 0 at the end.
+   *
+   * @generated from field: uint64 next_twin = 5;
+   */
+  nextTwin: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.ReadExcerptResponse.
+ * Use `create(ReadExcerptResponseSchema)` to create a new message.
+ */
+export const ReadExcerptResponseSchema: GenMessage<ReadExcerptResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 3);
+
+/**
+ * Asks for a twin's latest private samples.
+ *
+ * @generated from message twinledger.v1.FindLatestRequest
+ */
+export type FindLatestRequest = Message<"twinledger.v1.FindLatestRequest"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * Wait until this node has executed this height.
+   *
+   * @generated from field: uint64 min_height = 2;
+   */
+  minHeight: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.FindLatestRequest.
+ * Use `create(FindLatestRequestSchema)` to create a new message.
+ */
+export const FindLatestRequestSchema: GenMessage<FindLatestRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 4);
+
+/**
+ * Where the latest sample of a series is.
+ *
+ * @generated from message twinledger.v1.LatestOfSeries
+ */
+export type LatestOfSeries = Message<"twinledger.v1.LatestOfSeries"> & {
+  /**
+   * The series.
+   *
+   * @generated from field: string series = 1;
+   */
+  series: string;
+
+  /**
+   * The numbers of the bindings that this node may give to the caller.
+   *
+   * @generated from field: repeated uint32 bindings = 2;
+   */
+  bindings: number[];
+
+  /**
+   * A full hour from which on they have no sample; microseconds since 1970.
+   *
+   * @generated from field: int64 before_us = 3;
+   */
+  beforeUs: bigint;
+
+  /**
+   * What does not count, and could be later than the latest.
+   *
+   * @generated from field: repeated twinledger.v1.Omitted omitted = 4;
+   */
+  omitted: Omitted[];
+};
+
+/**
+ * Describes the message twinledger.v1.LatestOfSeries.
+ * Use `create(LatestOfSeriesSchema)` to create a new message.
+ */
+export const LatestOfSeriesSchema: GenMessage<LatestOfSeries> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 5);
+
+/**
+ * A segment with some of its leaves.
+ *
+ * @generated from message twinledger.v1.SegmentExcerpt
+ */
+export type SegmentExcerpt = Message<"twinledger.v1.SegmentExcerpt"> & {
+  /**
+   * Its collection.
+   *
+   * @generated from field: string collection = 1;
+   */
+  collection: string;
+
+  /**
+   * Its day, counted from 1970.
+   *
+   * @generated from field: uint32 day = 2;
+   */
+  day: number;
+
+  /**
+   * Its root, hours and details.
+   *
+   * @generated from field: bytes entry = 3;
+   */
+  entry: Uint8Array;
+
+  /**
+   * The excerpt.
+   *
+   * @generated from field: repeated bytes excerpt = 4;
+   */
+  excerpt: Uint8Array[];
+};
+
+/**
+ * Describes the message twinledger.v1.SegmentExcerpt.
+ * Use `create(SegmentExcerptSchema)` to create a new message.
+ */
+export const SegmentExcerptSchema: GenMessage<SegmentExcerpt> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 6);
+
+/**
+ * A twin's latest private samples.
+ *
+ * @generated from message twinledger.v1.FindLatestResponse
+ */
+export type FindLatestResponse = Message<"twinledger.v1.FindLatestResponse"> & {
+  /**
+   * The private series that the twin's access rules show to the caller.
+   *
+   * @generated from field: repeated twinledger.v1.LatestOfSeries series = 1;
+   */
+  series: LatestOfSeries[];
+
+  /**
+   * The leaves with their latest samples. A series without one here needs its claim.
+   *
+   * @generated from field: repeated twinledger.v1.SegmentExcerpt segments = 2;
+   */
+  segments: SegmentExcerpt[];
+};
+
+/**
+ * Describes the message twinledger.v1.FindLatestResponse.
+ * Use `create(FindLatestResponseSchema)` to create a new message.
+ */
+export const FindLatestResponseSchema: GenMessage<FindLatestResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_segment_service, 7);
 
 /**
  * A file that no transaction has committed to yet.
@@ -76,7 +405,7 @@ export type StagedSegment = Message<"twinledger.v1.StagedSegment"> & {
  * Use `create(StagedSegmentSchema)` to create a new message.
  */
 export const StagedSegmentSchema: GenMessage<StagedSegment> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 0);
+  messageDesc(file_twinledger_v1_segment_service, 8);
 
 /**
  * A part of a file to stage.
@@ -120,7 +449,7 @@ export type StageSegmentRequest = Message<"twinledger.v1.StageSegmentRequest"> &
  * Use `create(StageSegmentRequestSchema)` to create a new message.
  */
 export const StageSegmentRequestSchema: GenMessage<StageSegmentRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 1);
+  messageDesc(file_twinledger_v1_segment_service, 9);
 
 /**
  * The progress of staging: the answer to the start, and after the last chunk every few seconds.
@@ -141,7 +470,7 @@ export type StageSegmentResponse = Message<"twinledger.v1.StageSegmentResponse">
  * Use `create(StageSegmentResponseSchema)` to create a new message.
  */
 export const StageSegmentResponseSchema: GenMessage<StageSegmentResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 2);
+  messageDesc(file_twinledger_v1_segment_service, 10);
 
 /**
  * Asks for a page of a day's entries.
@@ -183,7 +512,7 @@ export type ListSegmentsRequest = Message<"twinledger.v1.ListSegmentsRequest"> &
  * Use `create(ListSegmentsRequestSchema)` to create a new message.
  */
 export const ListSegmentsRequestSchema: GenMessage<ListSegmentsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 3);
+  messageDesc(file_twinledger_v1_segment_service, 11);
 
 /**
  * A page of a day's entries.
@@ -212,7 +541,7 @@ export type ListSegmentsResponse = Message<"twinledger.v1.ListSegmentsResponse">
  * Use `create(ListSegmentsResponseSchema)` to create a new message.
  */
 export const ListSegmentsResponseSchema: GenMessage<ListSegmentsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 4);
+  messageDesc(file_twinledger_v1_segment_service, 12);
 
 /**
  * Asks for a file.
@@ -270,7 +599,7 @@ export type ReadSegmentRequest = Message<"twinledger.v1.ReadSegmentRequest"> & {
  * Use `create(ReadSegmentRequestSchema)` to create a new message.
  */
 export const ReadSegmentRequestSchema: GenMessage<ReadSegmentRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 5);
+  messageDesc(file_twinledger_v1_segment_service, 13);
 
 /**
  * A part of a file, without the leaves that the caller's member may no longer hold.
@@ -291,7 +620,7 @@ export type ReadSegmentResponse = Message<"twinledger.v1.ReadSegmentResponse"> &
  * Use `create(ReadSegmentResponseSchema)` to create a new message.
  */
 export const ReadSegmentResponseSchema: GenMessage<ReadSegmentResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 6);
+  messageDesc(file_twinledger_v1_segment_service, 14);
 
 /**
  * A mirror's word for all collections.
@@ -333,7 +662,7 @@ export type ConfirmErasuresRequest = Message<"twinledger.v1.ConfirmErasuresReque
  * Use `create(ConfirmErasuresRequestSchema)` to create a new message.
  */
 export const ConfirmErasuresRequestSchema: GenMessage<ConfirmErasuresRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 7);
+  messageDesc(file_twinledger_v1_segment_service, 15);
 
 /**
  * The node's answer.
@@ -354,7 +683,7 @@ export type ConfirmErasuresResponse = Message<"twinledger.v1.ConfirmErasuresResp
  * Use `create(ConfirmErasuresResponseSchema)` to create a new message.
  */
 export const ConfirmErasuresResponseSchema: GenMessage<ConfirmErasuresResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 8);
+  messageDesc(file_twinledger_v1_segment_service, 16);
 
 /**
  * Asks how far the holders of a collection are.
@@ -389,7 +718,7 @@ export type GetCollectionStatusRequest = Message<"twinledger.v1.GetCollectionSta
  * Use `create(GetCollectionStatusRequestSchema)` to create a new message.
  */
 export const GetCollectionStatusRequestSchema: GenMessage<GetCollectionStatusRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 9);
+  messageDesc(file_twinledger_v1_segment_service, 17);
 
 /**
  * The holders' statements.
@@ -410,7 +739,7 @@ export type GetCollectionStatusResponse = Message<"twinledger.v1.GetCollectionSt
  * Use `create(GetCollectionStatusResponseSchema)` to create a new message.
  */
 export const GetCollectionStatusResponseSchema: GenMessage<GetCollectionStatusResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_segment_service, 10);
+  messageDesc(file_twinledger_v1_segment_service, 18);
 
 /**
  * Stores and serves segments and seals at their holders. A caller checks whatever it receives against
@@ -438,6 +767,16 @@ export const SegmentService: GenService<{
     methodKind: "unary";
     input: typeof FindBlindRulesRequestSchema;
     output: typeof FindBlindRulesResponseSchema;
+  },
+  /**
+   * Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
+   *
+   * @generated from rpc twinledger.v1.SegmentService.FindSegment
+   */
+  findSegment: {
+    methodKind: "unary";
+    input: typeof FindSegmentRequestSchema;
+    output: typeof FindSegmentResponseSchema;
   },
   /**
    * Stores a segment or a seal at this node and another holder, before its transaction is sent. The
@@ -469,6 +808,27 @@ export const SegmentService: GenService<{
     methodKind: "server_streaming";
     input: typeof ReadSegmentRequestSchema;
     output: typeof ReadSegmentResponseSchema;
+  },
+  /**
+   * Reads what a segment has for a watch. For readers, at a holder's node.
+   *
+   * @generated from rpc twinledger.v1.SegmentService.ReadExcerpt
+   */
+  readExcerpt: {
+    methodKind: "unary";
+    input: typeof ReadExcerptRequestSchema;
+    output: typeof ReadExcerptResponseSchema;
+  },
+  /**
+   * Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
+   * OVERLOADED, the next call goes on with the search.
+   *
+   * @generated from rpc twinledger.v1.SegmentService.FindLatest
+   */
+  findLatest: {
+    methodKind: "unary";
+    input: typeof FindLatestRequestSchema;
+    output: typeof FindLatestResponseSchema;
   },
   /**
    * Tells the own member's node how far a mirror has destroyed what was erased or has expired.

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/write_terms.proto.
  */
 export const file_twinledger_v1_write_terms: GenFile = /*@__PURE__*/
-  fileDesc("Ch90d2lubGVkZ2VyL3YxL3dyaXRlX3Rlcm1zLnByb3RvEg10d2lubGVkZ2VyLnYxIi4KC05hbWVkU2VyaWVzEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgAygJIpoBChRHZXRXcml0ZVRlcm1zUmVxdWVzdBIpCgV0d2lucxgBIAMoCzIaLnR3aW5sZWRnZXIudjEuTmFtZWRTZXJpZXMSDQoFYmluZHMYAiABKAgSEAoIY29ycmVjdHMYAyABKAgSEgoKY29fYXV0aG9ycxgEIAMoCRITCgtjb2xsZWN0aW9ucxgFIAMoCRINCgVzaW5jZRgGIAEoBCKeAQoVR2V0V3JpdGVUZXJtc1Jlc3BvbnNlEg4KBmhlaWdodBgBIAEoBBIPCgd0aW1lX3VzGAIgASgDEiwKBXR3aW5zGAMgAygLMh0udHdpbmxlZGdlci52MS5Ud2luV3JpdGVUZXJtcxIPCgdjaGFuZ2VkGAQgAygEEhMKC2FsbF9jaGFuZ2VkGAUgASgIEhAKCHN1YmplY3RzGAYgAygJImMKDlR3aW5Xcml0ZVRlcm1zEg4KBm51bWJlchgBIAEoBBIQCgh1bnRpbF91cxgCIAEoAxIvCgZzZXJpZXMYAyADKAsyHy50d2lubGVkZ2VyLnYxLlNlcmllc1dyaXRlVGVybXMi0wEKEFNlcmllc1dyaXRlVGVybXMSEgoKaXNfcHJpdmF0ZRgBIAEoCBIOCgZudW1iZXIYAiABKA0SMgoIYmluZGluZ3MYAyADKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEi4KBG5leHQYBCABKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEg8KB21hbmFnZXMYBSABKAgSEgoKcmVzdHJpY3RlZBgGIAEoCBISCgpoYXNfcHVibGljGAcgASgIIskBChFCaW5kaW5nV3JpdGVUZXJtcxINCgVvd25lchgBIAEoCRIPCgdyZWFkZXJzGAIgAygJEhEKCWtlZXBfZGF5cxgDIAEoDRIPCgdmcm9tX3VzGAQgASgDEg0KBXRvX3VzGAUgASgDEg4KBmNsb3NlZBgGIAEoCBIMCgRzb2xkGAcgASgIEg4KBmVyYXNlZBgIIAEoBBITCgtyZW9wZW5lZF91cxgJIAEoAxINCgVtb2RlbBgKIAEoCRIPCgdyZWZ1c2FsGAsgASgJIisKFUZpbmRCbGluZFJ1bGVzUmVxdWVzdBISCgpvcGVyYXRpb25zGAEgAygMIlUKFkZpbmRCbGluZFJ1bGVzUmVzcG9uc2USJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLkJsaW5kUnVsZRISCgppc19wYXJ0aWFsGAIgASgIIjwKCUJsaW5kUnVsZRIRCglvcGVyYXRpb24YASABKA0SDAoEcnVsZRgCIAEoCRIOCgZzZXJpZXMYAyABKAlCP0IPV3JpdGVUZXJtc1Byb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z");
+  fileDesc("Ch90d2lubGVkZ2VyL3YxL3dyaXRlX3Rlcm1zLnByb3RvEg10d2lubGVkZ2VyLnYxIi4KC05hbWVkU2VyaWVzEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgAygJIpoBChRHZXRXcml0ZVRlcm1zUmVxdWVzdBIpCgV0d2lucxgBIAMoCzIaLnR3aW5sZWRnZXIudjEuTmFtZWRTZXJpZXMSDQoFYmluZHMYAiABKAgSEAoIY29ycmVjdHMYAyABKAgSEgoKY29fYXV0aG9ycxgEIAMoCRITCgtjb2xsZWN0aW9ucxgFIAMoCRINCgVzaW5jZRgGIAEoBCKeAQoVR2V0V3JpdGVUZXJtc1Jlc3BvbnNlEg4KBmhlaWdodBgBIAEoBBIPCgd0aW1lX3VzGAIgASgDEiwKBXR3aW5zGAMgAygLMh0udHdpbmxlZGdlci52MS5Ud2luV3JpdGVUZXJtcxIPCgdjaGFuZ2VkGAQgAygEEhMKC2FsbF9jaGFuZ2VkGAUgASgIEhAKCHN1YmplY3RzGAYgAygJImMKDlR3aW5Xcml0ZVRlcm1zEg4KBm51bWJlchgBIAEoBBIQCgh1bnRpbF91cxgCIAEoAxIvCgZzZXJpZXMYAyADKAsyHy50d2lubGVkZ2VyLnYxLlNlcmllc1dyaXRlVGVybXMi0wEKEFNlcmllc1dyaXRlVGVybXMSEgoKaXNfcHJpdmF0ZRgBIAEoCBIOCgZudW1iZXIYAiABKA0SMgoIYmluZGluZ3MYAyADKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEi4KBG5leHQYBCABKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEg8KB21hbmFnZXMYBSABKAgSEgoKcmVzdHJpY3RlZBgGIAEoCBISCgpoYXNfcHVibGljGAcgASgIIskBChFCaW5kaW5nV3JpdGVUZXJtcxINCgVvd25lchgBIAEoCRIPCgdyZWFkZXJzGAIgAygJEhEKCWtlZXBfZGF5cxgDIAEoDRIPCgdmcm9tX3VzGAQgASgDEg0KBXRvX3VzGAUgASgDEg4KBmNsb3NlZBgGIAEoCBIMCgRzb2xkGAcgASgIEg4KBmVyYXNlZBgIIAEoBBITCgtyZW9wZW5lZF91cxgJIAEoAxINCgVtb2RlbBgKIAEoCRIPCgdyZWZ1c2FsGAsgASgJIisKFUZpbmRCbGluZFJ1bGVzUmVxdWVzdBISCgpvcGVyYXRpb25zGAEgAygMIlUKFkZpbmRCbGluZFJ1bGVzUmVzcG9uc2USJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLkJsaW5kUnVsZRISCgppc19wYXJ0aWFsGAIgASgIIjwKCUJsaW5kUnVsZRIRCglvcGVyYXRpb24YASABKA0SDAoEcnVsZRgCIAEoCRIOCgZzZXJpZXMYAyABKAkiYwoSRmluZFNlZ21lbnRSZXF1ZXN0EhIKCmNvbGxlY3Rpb24YASABKAkSCwoDZGF5GAIgASgNEhYKDnRyYW5zYWN0aW9uX2lkGAMgASgMEhQKDGFmdGVyX2hlaWdodBgEIAEoBCIrChNGaW5kU2VnbWVudFJlc3BvbnNlEhQKDGlzX2NvbW1pdHRlZBgBIAEoCEI/Qg9Xcml0ZVRlcm1zUHJvdG9QAVoqdHdpbmxlZGdlci5leGFtcGxlL3R3aW5sZWRnZXIvdHdpbmxlZGdlcnYxYgZwcm90bzM");
 
 /**
  * Some series of one twin.
@@ -350,7 +350,7 @@ export const BindingWriteTermsSchema: GenMessage<BindingWriteTerms> = /*@__PURE_
  */
 export type FindBlindRulesRequest = Message<"twinledger.v1.FindBlindRulesRequest"> & {
   /**
-   * Serialized operations. It looks at BindSeries, SetPrivateModel, AddRule and AcceptRule.
+   * Serialized operations: CreateTwin, BindSeries, SetPrivateModel, AddRule and AcceptRule.
    *
    * @generated from field: repeated bytes operations = 1;
    */
@@ -426,4 +426,67 @@ export type BlindRule = Message<"twinledger.v1.BlindRule"> & {
  */
 export const BlindRuleSchema: GenMessage<BlindRule> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_write_terms, 8);
+
+/**
+ * Asks what became of a segment's transaction, which the nodes may have forgotten.
+ *
+ * @generated from message twinledger.v1.FindSegmentRequest
+ */
+export type FindSegmentRequest = Message<"twinledger.v1.FindSegmentRequest"> & {
+  /**
+   * The segment's collection.
+   *
+   * @generated from field: string collection = 1;
+   */
+  collection: string;
+
+  /**
+   * Its day.
+   *
+   * @generated from field: uint32 day = 2;
+   */
+  day: number;
+
+  /**
+   * The transaction's id, 32 bytes.
+   *
+   * @generated from field: bytes transaction_id = 3;
+   */
+  transactionId: Uint8Array;
+
+  /**
+   * A height from before it was signed.
+   *
+   * @generated from field: uint64 after_height = 4;
+   */
+  afterHeight: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.FindSegmentRequest.
+ * Use `create(FindSegmentRequestSchema)` to create a new message.
+ */
+export const FindSegmentRequestSchema: GenMessage<FindSegmentRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 9);
+
+/**
+ * The answer, which includes all that was acknowledged before the call.
+ *
+ * @generated from message twinledger.v1.FindSegmentResponse
+ */
+export type FindSegmentResponse = Message<"twinledger.v1.FindSegmentResponse"> & {
+  /**
+   * Whether the day has a segment of that transaction.
+   *
+   * @generated from field: bool is_committed = 1;
+   */
+  isCommitted: boolean;
+};
+
+/**
+ * Describes the message twinledger.v1.FindSegmentResponse.
+ * Use `create(FindSegmentResponseSchema)` to create a new message.
+ */
+export const FindSegmentResponseSchema: GenMessage<FindSegmentResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 10);
 

@@ -7,7 +7,7 @@ import {
   type Gap,
   shownTotals,
 } from "../verify/series/result.js";
-import { day, grouped, moment } from "./formats.js";
+import { day, moment, rounded } from "./formats.js";
 import { grouping, name, names, partPhrase, plural, some, when } from "./phrases.js";
 import { corrected, correctionSentences, figuresPhrase } from "./totals.js";
 
@@ -25,7 +25,11 @@ export function* seriesSentences(claim: CheckedSeries): Generator<string> {
 export function mainSentence(claim: CheckedSeries): string {
   const [totals, time] = [shownTotals(claim), when(claim.header)];
   const figures = figuresPhrase(totals);
-  if (claim.complete) return `On ${time} the ledger had recorded ${figures}. ${corrected(totals)}`;
+  const word = claim.seals.some((it) => it.vouchers.length <= 1)
+    ? ", by the word of ONE company,"
+    : "";
+  if (claim.complete)
+    return `On ${time}${word} the ledger had recorded ${figures}. ${corrected(totals)}`;
   const verdict = claim.gaps.some(({ kind }) => kind === "disputed") ? "DISPUTED" : "INCOMPLETE";
   const warning = `this proof has ${plural(claim.gaps.length, "gap")}, so the true figures may differ`;
   const changes = totals.whole.corrections ? ` ${corrected(totals)}` : "";
@@ -85,7 +89,11 @@ export function* falseSealSentences(claim: CheckedFalseSeal): Generator<string> 
   const seal = `Seal ${claim.number} of ${day(claim.day * DAY_US)}, by ${name(claim.sealer)}, is FALSE`;
   if (fault.kind === "hour") {
     yield `${seal}: in the hour from ${moment(fault.fromUs)} it differs from what was sent for ${series}.`;
-    yield `It has ${entries(fault.sealed)} there, and the segments give ${grouped(fault.sent)}. Whoever has this file can read both.`;
+    const sides = { "The seal has": fault.sealed, "The writers sent": fault.sent };
+    for (const [who, { count, sum, corrections }] of Object.entries(sides)) {
+      const samples = `${plural(count, "sample")} with the sum ${rounded(sum)}`;
+      yield `${who} ${samples}, and ${plural(corrections, "correction")}; all are in this file.`;
+    }
   } else if (fault.kind === "day") {
     yield `${seal}: its totals of ${series} are not those of its own hours.`;
   } else yield `${seal}: it names other segments than the ledger recorded.`;

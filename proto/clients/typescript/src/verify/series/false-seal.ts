@@ -10,6 +10,7 @@ import { asSealed, checkSegments, evidentRefusal, HOURS, hasHour, periodOf } fro
 import {
   DAY_PART,
   Excerpt,
+  figuresOf,
   figuresValue,
   type Leaf,
   OMITTED_PART,
@@ -97,10 +98,13 @@ function hourFault(
   }
   const sealed = [...seal.leaves.values()].filter((each) => each.key === key);
   need(!equal(joined(sealed), joined(sent)), "the seal agrees with its segments");
-  const count = (leaves: Leaf[]) =>
-    leaves.reduce((sum, it) => sum + it.values.length + it.notes.length, 0);
+  const figures = (leaves: Leaf[]) =>
+    figuresOf(
+      leaves.flatMap((it) => it.values),
+      leaves.flatMap((it) => it.notes).length,
+    );
   const { fromUs } = periodOf(day, [key]);
-  return { kind: "hour", fromUs, sealed: count(sealed), sent: count(sent) };
+  return { kind: "hour", fromUs, sealed: figures(sealed), sent: figures(sent) };
 }
 
 function joined(leaves: readonly Leaf[]): Uint8Array {

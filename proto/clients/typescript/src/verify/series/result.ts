@@ -7,6 +7,7 @@
 
 import type { CanonicalValue } from "../../core/canonical.js";
 import type { BlockHeader, ProvenTotals } from "../result.js";
+import type { Figures } from "./leaves.js";
 
 /** Only a proof without gaps has `totals`, so that no program takes a part for the whole. */
 export type CheckedSeries = SeriesFacts &
@@ -81,12 +82,12 @@ export interface CheckedFalseSeal extends SealWord {
   readonly root: Uint8Array;
   readonly fault:
     | { readonly kind: "digest" | "day" }
-    /** With the numbers of samples and corrections in the seal and in its segments. */
+    /** With the figures of the seal and of its segments, before their corrections. */
     | {
         readonly kind: "hour";
         readonly fromUs: bigint;
-        readonly sealed: number;
-        readonly sent: number;
+        readonly sealed: Figures;
+        readonly sent: Figures;
       };
 }
 

@@ -1,0 +1,79 @@
+"""Proofs and evidence of private series from a node, and through a mirror that may read all."""
+
+import struct
+import time
+
+import pytest
+
+from tests.support.ledger.refusals import refused
+from tests.support.mirror.rig import HOUR_US, Rig, rig_in
+from twinledger.client import Code, LedgerWarning, proofs
+from twinledger.client import operations as op
+from twinledger.mirror.cases.assembling import make_case
+from twinledger.mirror.cases.request import CaseRequest
+from twinledger.mirror.proofs import proving
+
+NURSE, DOCTOR, GUEST = "utility/nurse", "utility/doctor", "utility/guest"
+START_US = (time.time_ns() // 1_000 // HOUR_US - 5) * HOUR_US
+PERIOD = "bed", "pulse", START_US, START_US + 9 * HOUR_US
+EARLY, LATE = 61.125, 97.375
+
+
+@pytest.fixture(scope="module")
+def ward(tmp_path_factory):
+    """A public sample, then one for the nurse, then one for the doctor."""
+    folder = tmp_path_factory.mktemp("ward")
+    with rig_in(folder, f"sqlite:///{folder}/mirror.sqlite") as rig:
+        rig.upgrade(3)
+        for name in ("nurse", "doctor", "guest"):
+            rig.admit(name)
+        rig.write(op.create_twin("bed"), op.record("bed", {"pulse": [(START_US, 1.0)]}))
+        for reader, value in ((NURSE, EARLY), (DOCTOR, LATE)):
+            rig.write(op.bind_series("bed", ["pulse"], [f"identity:{reader}"], replaces=True))
+            time_us = START_US + HOUR_US if value == EARLY else time.time_ns() // 1_000 + 10**7
+            rig.ledger.twins.record("bed", {"pulse": [(time_us, value)]})
+        rig.wait_for(rig.ledger.linearize())
+        yield rig
+
+
+def values_in(proof) -> list[float]:
+    return [each for each in (EARLY, LATE) if struct.pack(">d", each) in proof.raw]
+
+
+def test_a_proof_of_totals_becomes_that_of_the_private_series(ward: Rig, tmp_path):
+    proof = ward.ledger.prove(proofs.totals(*PERIOD))
+    assert proof.proven.claim.facts["totals"]["sum"] == 1.0 + EARLY + LATE
+    proof.save(tmp_path / "proof")
+    assert not (tmp_path / "proof").stat().st_mode & 0o077
+    with ward.node_as("nurse") as nurse, pytest.warns(LedgerWarning, match="other readers"):
+        assert values_in(nurse.prove(proofs.totals(*PERIOD))) == [EARLY]
+
+
+def test_the_mirror_passes_on_only_the_bindings_of_the_asker(ward: Rig, monkeypatch):
+    for identity, value in ((NURSE, EARLY), (DOCTOR, LATE)):
+        assert values_in(ward.run(proving.prove_totals(ward.mirror, identity, *PERIOD))) == [value]
+    with refused(Code.SERIES_IS_PRIVATE):
+        ward.run(proving.prove_series(ward.mirror, GUEST, *PERIOD, "samples"))
+    with refused(Code.SERIES_IS_PRIVATE):
+        ward.run(proving.prove_value(ward.mirror, NURSE, "bed", "telemetry/pulse"))
+
+    def unheeded(kind, fields):
+        return proofs.Question(kind, fields | {"without_bindings": []})
+
+    monkeypatch.setattr(proving, "Question", unheeded)
+    with refused(Code.PROOF_DIFFERS):
+        ward.run(proving.prove_totals(ward.mirror, NURSE, *PERIOD))
+
+
+def test_evidence_has_a_private_series_only_for_its_readers_and_its_period(ward: Rig):
+    def case(identity: str, **period: int):
+        return ward.run(make_case(ward.mirror, identity, CaseRequest("bed", **period)))
+
+    whole, part, none = map(case, ("utility/admin", DOCTOR, GUEST))
+    assert [values_in(each.proof) for each in (whole, part, none)] == [[EARLY, LATE], [LATE], []]
+    assert (whole.proof.proven.is_complete, part.proof.proven.is_complete) == (True, False)
+    assert "exactly 3 samples" in str(whole.proof.proven.summary)
+    assert "PRIVATE series pulse" in str(whole.notes.discloses)
+    assert "The series pulse: private." in str(none.notes.left_out)
+    assert not none.proof.proven.claim.facts["series"], "its public totals would pass for all"
+    assert values_in(case("utility/admin", from_us=START_US + HOUR_US + 1).proof) == [LATE]
