@@ -14,6 +14,7 @@ from twinledger.client.private_series.reading.holder_calls import (
 )
 from twinledger.client.proofs import Question, answers
 from twinledger.client.reading.verified_reads import VerifiedReads
+from twinledger.credentials.channels import ANSWER_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
@@ -142,7 +143,7 @@ class SeriesPages:
         request, head = await page_request(self.calls, question)
         request.page.several.extend(each.name for each in self._several)
         response = await node.ledger.Prove(request, timeout=seconds)
-        claim = cast("SeriesClaim", decode_claim(response.claim))
+        claim = cast("SeriesClaim", decode_claim(response.claim, ANSWER_BYTES_MAX))
         height = head.height if head and self.height is None else self.height
         question.fields.update(to_us=None, height=height)
         if self._several:
@@ -163,7 +164,7 @@ class SeriesPages:
                 raise LedgerError(Code.ANSWER_TOO_LARGE, f"{self.record.name} of {self.twin_id}")
             request.page.first_file = response.next_file
             response = await node.ledger.Prove(request, timeout=seconds)
-            piece = cast("SeriesClaim", decode_claim(response.claim))
+            piece = cast("SeriesClaim", decode_claim(response.claim, ANSWER_BYTES_MAX))
             if _outline(piece) != _outline(claim):
                 raise LedgerError(Code.OVERLOADED, "a day was sealed or erased while it was read")
             claim = _joined(claim, piece)

@@ -4,6 +4,7 @@ A segment that had no series' latest sample never will. Remembering which, by th
 lets the next search open only the new ones, and lets a long search go on in the next call.
 """
 
+import time
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable
 from threading import Lock
@@ -25,6 +26,7 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.v1 import segment_service_pb2 as pb
 
 PAGES_A_CALL: Final = 400
+_SECONDS_A_CALL: Final = 2.0
 _REMEMBERED_MAX: Final = 8_192
 _EXCERPT_BYTES_MAX: Final = 8 << 20
 
@@ -62,6 +64,7 @@ class LatestSearch:
         self._slots: dict[int, tuple[pb.LatestOfSeries, SeriesBinding]] = {}
         self._best = defaultdict[str, _Best](_Best)
         self._entries: dict[str, tuple[str, int, SegmentEntry]] = {}
+        self._ends_s = time.monotonic() + _SECONDS_A_CALL
         self._judges: dict[str, Judge] = {}
         twin_id = files.visibility.load(names.twin_id(twin)).twin_id
         record = find_private_twin(self._state, twin_id)
@@ -124,7 +127,7 @@ class LatestSearch:
     def _spend(self, pages: int) -> None:
         """Counts only what was ruled out, so that every call gets further than the last."""
         self._pages += pages
-        if self._pages > PAGES_A_CALL:
+        if self._pages > PAGES_A_CALL or time.monotonic() > self._ends_s:
             raise LedgerError(Code.OVERLOADED, "it is still looking for the latest samples", 1_000)
 
     def _search_segment(self, name: str, day: int, entry: SegmentEntry, slots: list[int]) -> bool:

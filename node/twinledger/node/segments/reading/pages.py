@@ -1,9 +1,10 @@
 """Cuts the claim of a long or dense period into pages, each about a second's work.
 
 A page ends at a full hour. If even that is too much, the page comes in pieces: each is the same
-claim with other segments opened. Costs are counted in samples, so they do not depend on the load.
+claim with other segments opened. Costs are counted in samples.
 """
 
+import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -32,6 +33,10 @@ from twinledger.v1 import ledger_service_pb2 as pb
 PAGE_COST: Final = 400_000
 FILE_COST: Final = 1_000
 """Opening a file and proving one of its leaves takes as long as reading so many samples."""
+_PIECE_SECONDS: Final = 3.0
+"""On a busy machine a piece ends early, or its caller would give up and ask for the same again."""
+_HOUR_BYTES_MAX: Final = 60 << 20
+"""A leaf cannot be cut, so one hour may nearly fill a message."""
 _LINK_COST: Final = 4
 _SAMPLE_BYTES: Final = 16
 
@@ -50,6 +55,7 @@ class _Piece(ReadableFiles):
     next_file: int = 0
     _position: int = -1
     _spent: int = 0
+    _began_s: float = 0.0
 
     def open(self, collection: str, day: int, of: SegmentEntry | Seal) -> SegmentFile | None:
         if isinstance(of, Seal):
@@ -59,7 +65,9 @@ class _Piece(ReadableFiles):
             return None
         file = super().open(collection, day, of)
         self._spent += _cost(file, [key for it in self.spans for key in it.keys(day, of.hours)])
-        if self._spent > PAGE_COST and self._position > self.first_file:
+        if self._position == self.first_file:
+            self._began_s = time.monotonic()
+        elif self._spent > PAGE_COST or time.monotonic() - self._began_s > _PIECE_SECONDS:
             self.next_file = self._position
         return None if self.next_file else file
 
@@ -93,20 +101,28 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
         asked.to_us = _page_end(files, spans) or asked.to_us
     spans = [each._replace(to_us=min(each.to_us, asked.to_us)) for each in spans]
     piece = _Piece(files.held, files.visibility, files.lacking, spans=spans, first_file=first_file)
-    permitted = replace(permitted, source=piece)
-    claim = _of_several(permitted, piece, asked, several) if several else permitted.series(asked)
+    claim = _claim(permitted, piece, asked, several)
     return pb.ProveResponse(claim=encode_claim(claim), next_file=piece.next_file)
 
 
-def _of_several(
-    permitted: PermittedClaims, files: ReadableFiles, asked: pb.SeriesClaim, series: list[str]
+def _claim(
+    permitted: PermittedClaims, files: ReadableFiles, asked: pb.SeriesClaim, several: list[str]
 ) -> SeriesClaim:
-    twin_id, height = names.twin_id(asked.twin_id), asked.height or None
+    twin_id, series = names.twin_id(asked.twin_id), several or [asked.series]
+    height = asked.height if asked.HasField("height") else None
     keys = [bindings.private_leaf_key(each).encode() for each in series]
     for key in keys:
         permitted.visibility.require_leaf(twin_id, key)
     builder, state = permitted.builder, files.visibility.state
     draft = SeriesDraft(builder, files, state, (twin_id, series[0]), height)
+    if asked.to_us - asked.from_us == HOUR_US:
+        draft.bytes_max = _HOUR_BYTES_MAX
+    if not several:
+        period, hidden = (
+            Scope(asked.from_us, asked.to_us, asked.detail),
+            set(asked.without_bindings),
+        )
+        return draft.claim(period, hidden, with_public=not asked.without_public)
     (twin,) = parts_claim(builder, {twin_id: keys}, height).twins
     scope = _SeveralScope(asked.from_us, asked.to_us, "samples")
     scope.records = records_in(twin)
