@@ -1,15 +1,18 @@
 """The rules that bind one twin now, with what each is waiting for and how far it has come."""
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy import BigInteger, literal, select, tuple_
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.answers import sparse_json
 from twinledger.mirror.reading.causes import disclosure
+from twinledger.mirror.reading.private import bindings as private
 from twinledger.mirror.reading.rules import RuleVersion
+from twinledger.mirror.reading.series.past_values import keys_holding
 from twinledger.mirror.reading.view import View
 from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.private.contracts import series_at
@@ -81,6 +84,7 @@ class BindingRule:
             must be allowed to read all that the rule reads; for `fan_out`, the whole twin too.
         pending: None unless it waits for time to pass.
         fan_out: None unless this version has begun to act on each related twin.
+        private: The twin's private series among its inputs, which it cannot see; absent if none.
     """
 
     rule: RuleVersion
@@ -88,6 +92,11 @@ class BindingRule:
     progress_hidden: bool
     pending: PendingFiring | None
     fan_out: FanOutProgress | None
+    private: tuple[str, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 def of_twin(view: View, twin_id: str) -> list[BindingRule]:
@@ -106,7 +115,10 @@ def of_twin(view: View, twin_id: str) -> list[BindingRule]:
                 fan_out = _fan_out(view, twin_id, version)
             else:
                 is_hidden = True
-        result.append(BindingRule(version, is_followed, is_hidden, pending, fan_out))
+        unseen = (
+            it for it in keys_holding(definition.watched_paths) if private.find(view, twin_id, it)
+        )
+        result.append(BindingRule(version, is_followed, is_hidden, pending, fan_out, (*unseen,)))
     return result
 
 

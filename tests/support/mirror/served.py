@@ -27,6 +27,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.progress import Phase, Progress
+from twinledger.mirror.lake.snapshot import Lake
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.running import whole_application
 from twinledger.portal.web import admission, guard, logins, server
@@ -45,6 +46,7 @@ class _NoNode:
     def __init__(self, mirrored: Mirrored) -> None:
         self.chain_id, self.identity = mirrored.chain.genesis.chain_id, OWN_IDENTITY
         self._mirrored = mirrored
+        self.lake = Lake(mirrored.database, Path(mirrored.database.name).parent)
 
     @property
     def progress(self) -> Progress:

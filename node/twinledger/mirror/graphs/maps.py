@@ -253,7 +253,7 @@ def _measured(
     for twin, each in values.items():
         if (number := coordinates.number_in(each.value)) is not None:
             eras = by_twin.get(twin) or units.eras_of(view, twin, key)
-            result[twin] = number, eras[units.index_at(eras, each.version or 0)].unit
+            result[twin] = number, units.unit_at(eras, each.version, each.segment_height)
     return result
 
 

@@ -2,9 +2,12 @@
 
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Any
 
+from twinledger.mirror.reading.answers import sparse_json
 from twinledger.predictions.form import ModelHash, PredictionInput, PredictionTarget
 from twinledger.predictions.scoring import AnomalyScore, ForecastScore
+from twinledger.proofs.series.gaps import Gap
 
 
 class InputCheck(StrEnum):
@@ -56,11 +59,12 @@ class Scorecard:
             readings are converted; empty if there is none.
         predictions: The newest first.
         skipped: The values in between that are no predictions, or have another target or window.
-        complete: Whether no older prediction was left out, and no block is missing.
+        complete: Whether no older prediction was left out, and there is no missing block or gap.
         forecast: The score of forecasts; None for anomaly scores.
         anomaly: The record of anomaly scores; None for forecasts.
         points: Pairs of a time and a value, ordered by time. Of several for one time it is the
             newest forecast that was no hindsight, and otherwise the first value.
+        gaps: The outcomes that it lacks of a private series; absent if none.
     """
 
     predictor: str
@@ -74,6 +78,11 @@ class Scorecard:
     forecast: ForecastScore | None
     anomaly: AnomalyScore | None
     points: tuple[tuple[int, float], ...]
+    gaps: tuple[Gap, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 @dataclass(frozen=True, slots=True)

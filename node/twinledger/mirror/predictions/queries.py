@@ -1,12 +1,13 @@
 """The predictors of a twin, and how a predictor's predictions compare with what happened.
 
-A series that is hidden from the reader is answered like one without samples.
+A series that is hidden from the reader is answered like one without samples, and is marked.
 """
 
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from operator import itemgetter
+from typing import Final
 
-from sqlalchemy import FromClause, Select, false, func, select
+from sqlalchemy import select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -17,12 +18,14 @@ from twinledger.mirror.predictions.answers import (
     Predictors,
     Scorecard,
 )
+from twinledger.mirror.predictions.outcomes import Outcomes
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.private.fleet import Counted
 from twinledger.mirror.reading.series import past_values, units
 from twinledger.mirror.reading.sql import rights, sample_values
-from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.predictions import form, scoring
 from twinledger.predictions.form import (
@@ -31,6 +34,7 @@ from twinledger.predictions.form import (
     PredictionKind,
 )
 from twinledger.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
+from twinledger.proofs.series.gaps import merged
 
 PREDICTORS_MAX: Final = 100
 PREDICTIONS_MAX: Final = 500
@@ -39,6 +43,8 @@ POINTS_MAX: Final = 50_000
 SAMPLES_MAX: Final = 200_000
 """The most samples that one query reads as outcomes; it reads as many to check inputs."""
 INPUTS_MAX: Final = 1_000
+_PRIVATE_INPUT_COST: Final = 9
+"""A query to the lake takes as long as so many further inputs."""
 EVENTS_MAX: Final = 200
 
 _KEY: Final = f"reported/{form.PROPERTY}"
@@ -58,7 +64,7 @@ class _Converter:
 
     def __init__(self, view: View, twin_id: str, series: str, height: int) -> None:
         self._twin_id, self._eras = twin_id, [units.Era(0, 0, "")]
-        if _reads(view, twin_id, series):
+        if Outcomes(view, twin_id, series).is_visible:
             self._eras = units.eras_of(view, twin_id, SERIES_PREFIX + series)
         self.unit = self._unit_at(height)
 
@@ -127,9 +133,9 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         )
         for each in stored
     ]
-    readable = all(
-        _reads(view, target.twin_id, series) for series in (target.series, target.events) if series
-    )
+    names = filter(None, (target.series, target.events))
+    gaps = [Outcomes(view, target.twin_id, each).gaps(_period(stored)) for each in names]
+    readable = None not in gaps
     every = [point for each in compared.values() for point in each]
     return Scorecard(
         predictor,
@@ -139,10 +145,11 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         converter.unit if readable else "",
         tuple(listed),
         skipped,
-        complete and view.history_from <= 1,
+        complete and view.history_from <= 1 and not any(gaps),
         scoring.score_forecasts(every) if is_forecast else None,
         None if is_forecast else _anomalies(view, stored, readable=readable),
         _points(stored, every),
+        merged(gap for each in gaps for gap in each or ()),
     )
 
 
@@ -187,19 +194,13 @@ def _compared(
 ) -> dict[int, list[ComparedPoint]]:
     """Returns each forecast's points beside their outcomes, by its version."""
     target = forecasts[0].prediction.target
-    numbers = _numbers(view, target.twin_id, target.series)
-    first_us, last_us = _span_us(forecasts)
-    sample = _table(view).c
-    period = sample.time_us.between(first_us - target.window_us, last_us + target.window_us)
-    readings = [*map(converter.reading, _all(view, numbers.where(period), SAMPLES_MAX))]
+    numbers = Outcomes(view, target.twin_id, target.series)
+    readings = [*map(converter.reading, numbers.within(_period(forecasts), SAMPLES_MAX))]
     compared: dict[int, list[ComparedPoint]] = {}
-    newest = None
+    newest = numbers.latest(ALWAYS, forecasts[0].height)
     for each in forecasts:  # an older one knew no later reading, so one pass over the series does
-        if newest is not None:
-            numbers = _numbers(view, target.twin_id, target.series)
-            numbers = numbers.where(sample.time_us <= newest.time_us)
-        if newest is not None or not compared:
-            newest = _latest(view, numbers.where(sample.height <= each.height))
+        if newest is not None and newest.height > each.height:
+            newest = numbers.latest(Period.of(None, newest.time_us + 1), each.height)
         known = None if newest is None else converter.reading(newest)
         compared[each.version] = [*scoring.compare(each.prediction, known, readings)]
     return compared
@@ -207,20 +208,24 @@ def _compared(
 
 def _anomalies(view: View, stored: list[_Stored], *, readable: bool) -> AnomalyScore:
     target = stored[0].prediction.target
-    first_us, last_us = _span_us(stored)
-    period = _table(view).c.time_us.between(first_us, last_us + target.window_us)
     events, latest = [], None
     if readable:
-        events = _all(view, _samples(view, target.twin_id, target.events).where(period), EVENTS_MAX)
-        latest = _latest(view, _numbers(view, target.twin_id, target.series))
+        events = Outcomes(view, target.twin_id, target.events, Counted.ALL).within(
+            _period(stored), EVENTS_MAX
+        )
+        latest = Outcomes(view, target.twin_id, target.series).latest(ALWAYS)
     predictions = [(each.height, each.prediction) for each in stored]
     until_us = -1 if latest is None else latest.time_us
     return scoring.score_anomalies(predictions, events, target.window_us, until_us)
 
 
-def _span_us(stored: list[_Stored]) -> tuple[int, int]:
+def _period(stored: list[_Stored]) -> Period:
+    """Returns the times of the samples that can be outcomes."""
+    target = stored[0].prediction.target
     times = [each.prediction.times_us for each in stored]
-    return min(each[0] for each in times), max(each[-1] for each in times)
+    first_us, last_us = min(each[0] for each in times), max(each[-1] for each in times)
+    lead_us = target.window_us if target.kind is PredictionKind.FORECAST else 0
+    return Period.of(first_us - lead_us, last_us + target.window_us + 1)
 
 
 class _InputChecker:
@@ -243,14 +248,22 @@ class _InputChecker:
             return InputCheck.DIFFERS
         self._inputs_left -= 1
         is_affordable = self._inputs_left >= 0 and named.count < self._samples_left
-        if not (is_affordable and _reads(self._view, named.twin_id, named.series)):
+        period = Period.of(named.from_us, named.to_us)
+        source = Outcomes(replace(self._view, height=named.height), named.twin_id, named.series)
+        if not is_affordable or source.gaps(period) != ():
             return InputCheck.UNCHECKED
         # The database does not filter, so that the samples that it passes over are charged too.
         table = sample_values.at_height(self._view, "input", named.height)  # as the predictor read
         query = select(table.c.time_us, table.c.number, table.c.height)
         query = query.where(of_series(named.twin_id, named.series, table))
         query = query.where(table.c.time_us >= named.from_us, table.c.time_us < named.to_us)
-        rows = self._view.rows(query.order_by(*_order(table)).limit(self._samples_left))
+        query = query.order_by(table.c.time_us, table.c.version, table.c.position)
+        rows = [*self._view.rows(query.limit(self._samples_left))]
+        if log := source.log:
+            private = log.first(period, self._samples_left - len(rows))
+            rows += [(each.time_us, each.number, each.height) for each in private]
+            rows.sort(key=itemgetter(0))
+            self._inputs_left -= _PRIVATE_INPUT_COST
         self._samples_left -= len(rows)
         if not self._samples_left:
             return InputCheck.UNCHECKED
@@ -258,41 +271,3 @@ class _InputChecker:
         if (len(had), form.digest_of(had)) == (named.count, named.sha256):
             return InputCheck.MATCHES
         return InputCheck.DIFFERS if self._view.history_from <= 1 else InputCheck.UNCHECKED
-
-
-def _reads(view: View, twin_id: str, series: str) -> bool:
-    twin = TwinId(twin_id)
-    return view.visibility.knows(twin) and view.visibility.reads_series(twin, series)
-
-
-def _table(view: View) -> FromClause:
-    return view.once(("outcomes", view.height), lambda: sample_values.at_height(view, "outcomes"))
-
-
-def _order(table: FromClause) -> list[Sql]:
-    return [table.c.time_us, table.c.version, table.c.position]
-
-
-def _samples(view: View, twin_id: str, series: str) -> Select[Any]:
-    """Returns the query for a series' samples, which finds none if they are hidden."""
-    table = _table(view)
-    query = select(table.c.time_us, func.coalesce(table.c.number, 0.0), table.c.height)
-    query = query.where(of_series(twin_id, series, table))
-    return query.where(table.c.height <= view.height if _reads(view, twin_id, series) else false())
-
-
-def _numbers(view: View, twin_id: str, series: str) -> Select[Any]:
-    return _samples(view, twin_id, series).where(_table(view).c.number.is_not(None))
-
-
-def _latest(view: View, query: Select[Any]) -> Recorded | None:
-    row = view.row(query.order_by(*(column.desc() for column in _order(_table(view)))).limit(1))
-    return None if row is None else Recorded(*row)
-
-
-def _all(view: View, query: Select[Any], most: int) -> list[Recorded]:
-    rows = view.rows(query.order_by(*_order(_table(view))).limit(most + 1))
-    if len(rows) > most:
-        detail = f"the predictions span more than {most:,} outcomes; score fewer with a limit"
-        raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
-    return [Recorded(*row) for row in rows]

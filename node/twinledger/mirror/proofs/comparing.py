@@ -39,6 +39,7 @@ from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
+from twinledger.twins.private.bindings import PRIVATE_SERIES, private_series_key
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.series.range_totals import Totals, combined, of_periods
 from twinledger.twins.series.totals import TotalsKey
@@ -343,21 +344,22 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
         func.min(table.min),
         func.max(table.max),
     ).where(table.twin_id == twin_id, table.series == series, table.period == "hour", *in_range)
-    _require_figures(whole, view.rows(hours)[0], subject)
+    require_figures(whole, view.rows(hours)[0], subject)
     key, period = SERIES_PREFIX + series, Period(whole.from_us, whole.to_us)
     counted = view.scalar(hours.with_only_columns(func.sum(table.corrections))) or 0
-    listed = corrections.count_in(view, twin_id, key, period)
+    listed = corrections.count_in(view.in_public(), twin_id, key, period)
     require_equal((whole.corrections, whole.corrections), (counted, listed), subject)
     if view.history_from <= 1:  # otherwise samples are missing, and that is no fault
         rows = Rows.logged(view, key)
         figures = (f(rows.table.c.number) for f in (func.count, func.sum, func.min, func.max))
         samples = rows.of(twin_id, func.count(), *figures)
         samples = samples.where(period.includes(rows.table.c.time_us))
-        _require_figures(whole, view.rows(samples)[0], subject)
+        require_figures(whole, view.rows(samples)[0], subject)
     return periods
 
 
-def _require_figures(totals: Totals, row: Sequence[Any], subject: str) -> None:
+def require_figures(totals: Totals, row: Sequence[Any], subject: str) -> None:
+    """Compares totals with a row of count, numbers, sum, min and max."""
     count, numbers, total, least, greatest = row
     largest = max(abs(totals.min or 0), abs(totals.max or 0)) * totals.numbers
     adds_up = math.isclose(total or 0, totals.sum, abs_tol=largest * _SUM_TOLERANCE)
@@ -378,7 +380,7 @@ def require_totals(claim: claims.StateClaim, periods: Sequence[Totals]) -> None:
 def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -> None:
     """Compares a twin's record, and its leaves at the readable `keys`, with `twins.get`."""
     record = TwinRecord.decode(TwinId(claim.id), claim.twin.record)
-    twin = twins.get(view, claim.id)
+    twin = twins.get(view.in_public(), claim.id)
     require_equal(
         (record.model, record.owner, record.version, record.retired, record.successor_id),
         (twin.model, twin.owner, twin.version, twin.retired, twin.successor),
@@ -397,7 +399,9 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         leaf.key.decode(): proven_leaf(claim.id, leaf)
         for leaf in claim.leaves
         if leaf.key in keys
-        and not leaf.key.startswith((state_kinds.COMMAND.prefix, state_kinds.CONTENT.prefix))
+        and not leaf.key.startswith(
+            (state_kinds.COMMAND.prefix, state_kinds.CONTENT.prefix, PRIVATE_SERIES)
+        )
     }
     # A series' record names its last write, but the mirror names the write of its last sample.
     # That sample is as it was signed: an int, where the record may have the equal double.
@@ -405,6 +409,10 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         if leaf.span and key in stored and same(stored[key].decoded, leaf.decoded):
             proven[key] = Leaf(stored[key].value, None, leaf.span)
     require_equal(proven, stored, f"the values of {claim.id}")
+    for each in () if view.is_past else claim.leaves:
+        if each.key in keys and each.key.startswith(PRIVATE_SERIES):
+            own = view.state.get(private_series_key(claim.id, each.key.decode().split("/", 2)[2]))
+            require_equal(each.record, own, f"the private series of {claim.id}")
     _require_contents(view, twin, [leaf for leaf in claim.leaves if leaf.key in keys])
 
 

@@ -25,12 +25,18 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.private import bindings, gaps
+from twinledger.mirror.reading.series import totals
+from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.view import View
 from twinledger.proofs.claims import (
     BlockOutcomes,
     PropertyClaim,
     TransactionClaim,
     TransactionsClaim,
 )
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.series.result import ProvenSeries
 from twinledger.queries.updates import updates_of
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
@@ -74,6 +80,8 @@ async def for_value(
         time_us=value.time_us,
         with_author=with_author,
     )
+    if proof.series is not None:
+        return VerifiedResponse(proof, _gap_in_series(proof.series, value))
     claim = proof.proven.disclosed
     disclosed = claim.leaf if isinstance(claim, PropertyClaim) else None
     leaf = None if disclosed is None else comparing.proven_leaf(twin_id, disclosed)
@@ -88,10 +96,45 @@ async def for_value_at(
     mirror: Mirror, identity: str, twin_id: str, value: Value, height: int
 ) -> VerifiedResponse:
     """Returns the proof that a value was the current one after a block, and of no other value."""
+    if await mirror.ask_at(identity, height, bindings.find, twin_id, value.key):
+        detail = "a private sample is proven with its hour; leave out claim"
+        raise LedgerError(Code.BAD_REQUEST, detail)
     proof = await proving.prove_leaf(mirror, identity, twin_id, value.key, height)
     disclosed = cast("PropertyClaim", proof.proven.disclosed).leaf
     leaf = None if disclosed is None else comparing.proven_leaf(twin_id, disclosed)
     return VerifiedResponse(proof, _gap_in_leaf(leaf, twin_id, value))
+
+
+def _gap_in_series(series: ProvenSeries, value: Value) -> str:
+    """Raises unless a private hour has or had a sample. Returns what it does not show of it."""
+    sources = [(it.time_us, it.value, it.origin) for it in series.samples]
+    for correction in series.corrections:
+        for each in correction.changes:
+            sources.append((each.time_us, each.old, None))
+            sources += [] if each.withdrawn else [(each.time_us, each.new, correction.origin)]
+    origins = [by for us, it, by in sources if us == value.time_us and same(it, value.value)]
+    if value.origin in origins:
+        return ""
+    if None in origins:  # a seal does not name the authors of its samples
+        return _NO_AUTHOR
+    if series.gaps:
+        raise LedgerError(Code.CONTENT_UNAVAILABLE, series.gaps[0].sentence[:-1])
+    raise comparing.difference(f"{value.key} of {series.twin_id}")
+
+
+def private_totals(view: View, series: ProvenSeries, *, hourly: bool) -> SeriesTotals:
+    """Returns proven totals as an answer, after comparing them with the mirror's of that height."""
+    proven, name = series.totals, series.record.name
+    period = proven.from_us, proven.to_us
+    own = totals.of_series(
+        view.at(series.header.height), series.twin_id, name, *period, hourly=hourly
+    )
+    if any(each.kind is GapKind.MISSING for each in (*own.gaps, *series.gaps)):
+        own = replace(own, periods=series.hours, warnings=gaps.warnings(series.gaps))
+    else:  # both have the same segments
+        figures = [getattr(own.totals, each) for each in ("count", "numbers", "sum", "min", "max")]
+        comparing.require_figures(proven, figures, f"the totals of {name} of {series.twin_id}")
+    return replace(own, totals=proven, gaps=series.gaps)
 
 
 def _gap_in_leaf(leaf: comparing.Leaf | None, twin_id: str, value: Value) -> str:

@@ -13,6 +13,7 @@ from twinledger.client import Cursor, TwinPolicy, TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.escapes import name_entry, names_entry
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
@@ -22,6 +23,16 @@ Item_co = TypeVar("Item_co", covariant=True)
 
 SERIES_PREFIX: Final = f"{TELEMETRY}/"
 RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"
+
+
+PRIVATE_FIELDS: Final = ("gaps", "segment_height", "corrected_height", "private", "private_series")
+"""The fields about private series. JSON has them only if they hold something."""
+
+
+def sparse_json(record: Any, **extra: Any) -> Any:
+    """Returns the JSON form of an answer, without those `PRIVATE_FIELDS` that are empty."""
+    empty = [name for name in PRIVATE_FIELDS if not getattr(record, name, None)]
+    return record_to_json(record, without=empty, **extra)
 
 
 def is_series(key: str) -> bool:
@@ -38,12 +49,18 @@ class Page(Generic[Item_co]):
         next: The `after` of the next page, safe in a URL; None on the last page.
         height: The height of this page and of all later ones.
         warnings: Why the list may not be what was meant. Only a first page has any.
+        gaps: The parts of the period that it lacks of a private series; absent if none.
     """
 
     items: tuple[Item_co, ...]
     next: str | None
     height: int
     warnings: tuple[str, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +77,9 @@ class Value:
         label: Its display name in the twin's model; empty if there is none.
         corrected_version: The version that corrected this sample, if one did. `version` is then
             that of the recording, and `origin` that of the correction.
+        segment_height: The block that recorded a private sample; absent for any other value. Such
+            a sample updates no twin, so it has no `version`.
+        corrected_height: The block that corrected a private sample, if one did.
     """
 
     key: str
@@ -70,6 +90,13 @@ class Value:
     unit: str = ""
     label: str = ""
     corrected_version: int | None = None
+    segment_height: int = 0
+    corrected_height: int = 0
+
+    @property
+    def is_corrected(self) -> bool:
+        """Whether `origin` is that of a correction."""
+        return bool(self.corrected_version or self.corrected_height)
 
     @property
     def path(self) -> str:
@@ -78,7 +105,7 @@ class Value:
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
-        return record_to_json(self, value=value_to_json(self.value))
+        return sparse_json(self, value=value_to_json(self.value))
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +114,7 @@ class ListedTwin:
 
     Attributes:
         values: The values of the chosen columns, by their names as given; absent ones are left out.
+        private: The columns that are private series, and whose last sample you do not get.
     """
 
     id: str
@@ -95,10 +123,11 @@ class ListedTwin:
     version: int
     retired: bool
     values: Mapping[str, Value] = field(default_factory=dict)
+    private: tuple[str, ...] = ()
 
     def to_json(self) -> Any:
         """Returns its JSON form, with `name` if that is not its id."""
-        return record_to_json(self, **name_entry(self.id))
+        return sparse_json(self, **name_entry(self.id))
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +138,7 @@ class Point:
     value: CanonicalValue
     time_us: int
     version: int | None
+    segment_height: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +154,35 @@ class SeriesSummary:
     earliest_us: int
     last: Value
     corrections: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class PrivateSummary:
+    """A private series, which is also among the twin's `series` if you get its last sample.
+
+    Attributes:
+        readers: Those who may read its newest period now.
+        keep_days: How long a day of that period is kept; 0 is for ever.
+        erased: Whether that period was erased.
+        readable: Whether this mirror gives you that period.
+        gaps: The periods that you lack; absent if none.
+    """
+
+    name: str
+    readers: tuple[str, ...]
+    keep_days: int
+    erased: bool
+    readable: bool
+    gaps: tuple[Gap, ...] = ()
+
+    @property
+    def key(self) -> str:
+        """Its key among the parts of the twin."""
+        return SERIES_PREFIX + self.name
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,6 +235,7 @@ class TwinDetail:
         partial: Whether, at that height, it has parts that this identity may not read.
         height: The height at which it was read.
         time_us: The effective time that was asked for, or None.
+        private_series: Ordered by name; absent if it has none.
     """
 
     id: str
@@ -196,6 +256,7 @@ class TwinDetail:
     partial: bool
     height: int
     time_us: int | None
+    private_series: tuple[PrivateSummary, ...] = ()
 
     @property
     def values(self) -> dict[str, Value]:
@@ -207,7 +268,7 @@ class TwinDetail:
         links = [(each.name, each.target_id) for each in self.outgoing]
         links += [(each.name, each.source_id) for each in self.incoming]
         names = names_entry((each.path for each in self.values.values()), links)
-        return record_to_json(self, **name_entry(self.id), **names)
+        return sparse_json(self, **name_entry(self.id), **names)
 
 
 @dataclass(frozen=True, slots=True)
@@ -298,6 +359,9 @@ class Sample:
         unit: Its unit in the model that the twin had then; empty if there is none.
         corrected_version: The version that corrected it, if one did. `authors` are then those of
             that correction.
+        segment_height: The block that recorded a private sample; absent for any other value. Such
+            a sample updates no twin, so its `version` is 0.
+        corrected_height: The block that corrected a private sample, if one did.
     """
 
     time_us: int
@@ -310,10 +374,12 @@ class Sample:
     repeated: bool = False
     unit: str = ""
     corrected_version: int | None = None
+    segment_height: int = 0
+    corrected_height: int = 0
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
-        return record_to_json(self, value=value_to_json(self.value))
+        return sparse_json(self, value=value_to_json(self.value))
 
 
 @dataclass(frozen=True, slots=True)
@@ -352,6 +418,7 @@ class Chart:
         tz: The time zone whose clock and calendar the buckets follow.
         boolean: Whether the values are booleans, of which true counts as 1 and false as 0.
         corrections: Those in the whole period, also where they have left a bucket empty.
+        gaps: The parts of the period that it lacks of a private series; absent if none.
     """
 
     twin_id: str
@@ -364,6 +431,11 @@ class Chart:
     boolean: bool = False
     warnings: tuple[str, ...] = ()
     corrections: int = 0
+    gaps: tuple[Gap, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -459,6 +531,7 @@ class Ranking:
 
     Attributes:
         unranked: All other twins that meet the filter and that the reader may see.
+        gaps: What it lacks of private series; absent if nothing. `warnings` name their twins.
     """
 
     twins: tuple[RankedTwin, ...]
@@ -467,3 +540,8 @@ class Ranking:
     unit: str = ""
     warnings: tuple[str, ...] = ()
     unranked: tuple[Unranked, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)

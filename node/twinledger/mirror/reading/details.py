@@ -15,22 +15,26 @@ from twinledger.client import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading import history
+from twinledger.mirror.reading import history, path_values
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
     Link,
+    PrivateSummary,
     SeriesSummary,
     TwinDetail,
     Value,
 )
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.series import corrections
+from twinledger.mirror.reading.private import bindings, fleet, gaps, latest
+from twinledger.mirror.reading.private.bindings import Bound
+from twinledger.mirror.reading.private.log import Log
+from twinledger.mirror.reading.series import corrections, units
 from twinledger.mirror.reading.sql import fetching, link_properties, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
-from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import GapKind
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin, TwinRecord
@@ -53,9 +57,11 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     if moment.from_history:
         twin = _earlier_record(moment, twin)
     models, commands = models_of(view), _commands(moment, twin.twin_id)
-    every = sorted(_parts(moment, twin.twin_id), key=attrgetter("key"))
+    private = bindings.of_twin(view, twin.twin_id)
+    every = sorted(_parts(moment, twin.twin_id, private), key=attrgetter("key"))
     contents = _contents(moment, twin.twin_id)
     keys = (*commands, *(each.path for each in contents), *(part.key for part in every))
+    keys += tuple(bindings.keys_of_twin(view, twin.twin_id))
     readable = {key for key in keys if view.visibility.reads(twin.twin_id, key)}
     parts = _described(view, twin, [part for part in every if part.key in readable])
     outgoing = [_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)]
@@ -82,6 +88,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         partial=partial,
         height=view.height,
         time_us=time_us,
+        private_series=tuple(_private(moment, each) for each in private),
     )
 
 
@@ -142,8 +149,11 @@ def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Val
         return described
     query = select(func.max(change.version)).filter_by(twin_id=twin.twin_id, key="model")
     migrated = view.scalar(query) or 0
+    is_earlier = twin.model != view.twin(twin.twin_id).model  # a late value may be of a later one
     for index, each in enumerate(described):
-        if each.unit and each.version is not None and each.version < migrated:
+        if each.unit and each.segment_height and migrated > 1:
+            described[index] = units.as_written(view, {twin.twin_id: each})[twin.twin_id]
+        if each.unit and each.version is not None and (each.version < migrated or is_earlier):
             earlier = history.model_at(view, twin.twin_id, version=each.version)
             described[index] = replace(each, unit=models.unit(earlier, each.key) or each.unit)
     return described
@@ -174,11 +184,14 @@ def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
     return replace(twin, version=version, successor_id=fields.pop("successor"), **fields)
 
 
-def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
+def _parts(moment: Moment, twin_id: str, private: Sequence[Bound]) -> Iterator[Value]:
     """Yields a twin's properties, last samples and relationships, ignoring rights."""
     series = sample_values.series_at_height(moment.view, "parts")
     properties = alias(schema.properties, "parts")
     pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
+    if private:
+        pairs = [*latest.merged(moment, private, pairs)]
+        fleet.sums(moment.view, private, latest.until(moment))
     if moment.from_history:
         key = logged_keys(twin_id).c.key
         pairs += fetching.past_parts(moment, twin_id, key, key.not_in(_FIELDS))
@@ -199,9 +212,42 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
         time_us = samples.table.c.time_us
         query = samples.of(twin_id, func.count(), func.min(time_us))
         ((count, earliest_us),) = view.rows(query.where(time_us <= last.time_us))
-    period = Period.of(None, None if moment.time_us is None else moment.time_us + 1)
+    period, log = latest.until(moment), Log.of(view, twin_id, last.key)
+    if log and (sums := log.sums(period)):
+        earliest_us = min(earliest_us, sums.earliest_us) if count else sums.earliest_us
+        count += sums.samples
     corrected = corrections.count_in(view, twin_id, last.key, period)
     return SeriesSummary(last.path, count, earliest_us, last, corrected)
+
+
+def _private(moment: Moment, series: Bound) -> PrivateSummary:
+    newest = max(reversed(series.bindings), key=attrgetter("to_us"))
+    return PrivateSummary(
+        *(series.key.removeprefix(SERIES_PREFIX), newest.present_readers, newest.keep_days),
+        erased=bool(newest.erased),
+        readable=newest not in series.hidden,
+        gaps=gaps.of_series(moment.view, series, latest.until(moment)),
+    )
+
+
+def last_sample_warnings(
+    view: View, twin_id: str, path: str, time_us: int | None, *, has_value: bool
+) -> tuple[str, ...]:
+    """Returns why a private series may have a later sample than the reader has got.
+
+    Raises:
+        LedgerError: SERIES_IS_PRIVATE, SERIES_ERASED or CONTENT_UNAVAILABLE, if that is why the
+            reader has got none.
+    """
+    moment, series = Moment.of(view, time_us), path_values.private_series(view, [twin_id], path)
+    period = latest.until(moment)
+    for each in () if has_value else series:
+        by_kind = {gap.kind: gap for gap in gaps.of_series(view, each, period)}
+        if GapKind.MISSING in by_kind:
+            raise LedgerError(Code.CONTENT_UNAVAILABLE, by_kind[GapKind.MISSING].sentence[:-1])
+        if GapKind.EXPIRED in by_kind or any(gaps.overlaps(it, period) for it in each.hidden):
+            raise gaps.refusal(view, each, period)
+    return gaps.fleet_warnings(latest.doubts(moment, series))
 
 
 def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:

@@ -19,10 +19,13 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantit
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private import bindings, fleet
+from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
@@ -34,6 +37,7 @@ TWINS_EXAMINED: Final = 5_000
 TWINS_TIMED: Final = 1_000
 """The same for the span of times."""
 
+_PRIVATE_EXAMPLES: Final = 5
 _EARLIEST_US: Final = 4_018 * DAY_US
 """The year 1981. Clocks that were never set begin in 1970, or in 1980 if they are GPS clocks."""
 _STRAY_TIMES_MAX: Final = 2
@@ -84,8 +88,31 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
                 holders[each] += twins
                 quantity = Quantity(each, numbers > 0, *models.unit_and_label(model, each))
                 by_key.setdefault(each, []).append(quantity)
+        for each, twins, is_numeric in _private_quantities(view, ids):
+            holders[each] += twins
+            quantity = Quantity(each, is_numeric, *models.unit_and_label(model, each))
+            by_key.setdefault(each, []).append(quantity)
     keys = sorted(by_key, key=lambda key: (-holders[key], key))
     return [_united(by_key[key]) for key in keys[:QUANTITIES_MAX]]
+
+
+def _private_series(view: View, ids: Select[Any] | list[str]) -> tuple[Counter[str], list[Bound]]:
+    """Returns how many of some twins have each private series, and a few series of each name."""
+    counts, examples = Counter[str](), list[Bound | None]()
+    for twin_id, key in bindings.keys_by_twin(view, ids):
+        counts[key] += 1
+        if counts[key] <= _PRIVATE_EXAMPLES and len(examples) < QUANTITIES_MAX:
+            examples.append(bindings.find(view, twin_id, key))
+    return counts, [each for each in examples if each]
+
+
+def _private_quantities(view: View, ids: Select[Any]) -> Iterator[tuple[str, int, bool]]:
+    """Yields each private series of some twins, how many have it, and whether it may be numeric."""
+    counts, examples = _private_series(view, ids)
+    sums = fleet.sums(view, examples, ALWAYS)
+    seen = {(it.key, sums[it.number].numbers > 0) for it in examples if it.number in sums}
+    for key, twins in counts.most_common(QUANTITIES_MAX):
+        yield key, twins, (key, True) in seen or (key, False) not in seen
 
 
 def span(view: View, twin_id: str | None = None) -> Span | None:
@@ -146,6 +173,11 @@ def _united(quantities: Sequence[Quantity]) -> Quantity:
 def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int, str]]:
     """Yields the first three and the last plausible time of each readable part, with its twin."""
     latest_us = chain.block(view, view.height).time_us + DAY_US
+    _, private = _private_series(view, ids)
+    sums = fleet.sums(view, private, Period.of(_EARLIEST_US, None))
+    for one in private:
+        if own := sums.get(one.number):
+            yield from ((own.earliest_us, one.twin_id), (own.latest_us, one.twin_id))
     links, changes = (alias(each, "outer_times") for each in (schema.relationships, schema.changes))
     samples = sample_values.at_height(view, "outer_times")
     (properties, property_key), (series, series_key) = _holders()

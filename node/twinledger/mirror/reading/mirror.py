@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
@@ -15,13 +15,16 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.lake.snapshot import Snapshot
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
-from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.view import LakeAccess, View
 
 Answer = TypeVar("Answer")
 Arguments = ParamSpec("Arguments")
 
 THREADS: Final = 4
+LAKE_WAIT_S = 2.0
+"""How long a query waits for the segments of its height. Then they are among its gaps."""
 _RATE_SHARE: Final = 0.1
 """The part of the mirror's rate limit at the node that proofs and content get together;
 transactions get as much. Each takes up to four calls, so following always keeps a fifth."""
@@ -115,20 +118,31 @@ class Mirror:
             LedgerError: OVERLOADED; an error of `View.open`, `View.at` or `Database.reading`, which
                 limits the time; or the query's own.
         """
+        loop = asyncio.get_running_loop()
 
         def answer() -> Answer:
-            with self.database.reading() as connection:
-                view = View.open(connection, identity, self.now_us())
+            with self.database.reading() as connection, ExitStack() as stack:
+                lake = LakeAccess(self.member, partial(self._open_lake, loop, stack))
+                view = View.open(connection, identity, self.now_us(), lake)
                 return query(view if height is None else view.at(height), *args, **kwargs)
 
         turn = await self._threads.take(identity)
         if self._closed:  # a page may still be loading when the mirror stops
             turn.close()
             raise LedgerError(Code.STOPPING, "it is the mirror that stops")
-        running = asyncio.get_running_loop().run_in_executor(self._pool, answer)
+        running = loop.run_in_executor(self._pool, answer)
         # A thread cannot be cancelled, so it keeps its turn even if the asker has left.
         running.add_done_callback(partial(end_turn, turn))
         return await asyncio.shield(running)
+
+    def _open_lake(self, loop: asyncio.AbstractEventLoop, stack: ExitStack, view: View) -> Snapshot:
+        """Opens the lake in a query's thread. A segment comes a moment after its block."""
+        lake = self.follower.lake
+        if lake.head.height < view.height and not self._closed:
+            waiting = asyncio.run_coroutine_threadsafe(lake.wait_for_height(view.height), loop)
+            wait([waiting], LAKE_WAIT_S)
+            waiting.cancel()
+        return stack.enter_context(lake.snapshot(view.connection, view.visibility.time_us))
 
     @asynccontextmanager
     async def at_node(self, identity: str) -> AsyncIterator[Ledger]:

@@ -9,6 +9,8 @@ from sqlalchemy import literal, select
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private import bindings
+from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import fetching, typed_lookups
 from twinledger.mirror.reading.sql.lookups import Moment
@@ -33,12 +35,13 @@ def stored(value: Value) -> Value:
 
 def of_twins(moment: Moment, ids: Sequence[str], path: str) -> dict[str, Value]:
     """Returns the readable values at a path, by twin. The fields of a list's members are a list."""
-    result, used = dict[str, Value](), typed_lookups.in_use(moment.view, path)
+    result, used = dict[str, Value](), typed_lookups.stored(moment.view, path)
     for source in typed_lookups.sources_of(path):
         lacking = [each for each in ids if each not in result]
         # A field of a large object may have no row, but the object has.
-        may_exist = source in used or typed_lookups.in_use(moment.view, source.key)
-        if lacking and (may_exist or moment.from_history):
+        may_exist = source in used or typed_lookups.stored(moment.view, source.key)
+        may_be_private = bindings.may_be_private(moment.view, source.key)
+        if lacking and (may_exist or may_be_private or moment.from_history):
             for twin_id, whole in fetching.readable_values(moment, lacking, source.key).items():
                 for value in _inside(whole.value, source.field.split("/")[1:]):
                     result[twin_id] = _field(whole, source.field, value)
@@ -58,7 +61,10 @@ def of_twin(view: View, twin_id: str, path: str, time_us: int | None) -> Value |
 def _field(whole: Value, field: str, value: CanonicalValue) -> Value:
     if not field:
         return whole
-    return Field(whole.key + field, value, whole.time_us, whole.version, whole.origin, whole=whole)
+    source = whole.time_us, whole.version, whole.origin
+    return Field(
+        whole.key + field, value, *source, segment_height=whole.segment_height, whole=whole
+    )
 
 
 def _inside(value: CanonicalValue, names: Sequence[str]) -> Iterator[CanonicalValue]:
@@ -69,3 +75,9 @@ def _inside(value: CanonicalValue, names: Sequence[str]) -> Iterator[CanonicalVa
         yield from _inside(value[names[0]], names[1:])
     elif isinstance(value, list) and (inner := [v for each in value for v in _inside(each, names)]):
         yield inner
+
+
+def private_series(view: View, ids: Sequence[str], path: str) -> list[Bound]:
+    """Returns the private series of some twins that could hold a path."""
+    keys = dict.fromkeys(key for key, _ in typed_lookups.sources_of(path))
+    return [each for key in keys for each in bindings.among(view, key, ids)]

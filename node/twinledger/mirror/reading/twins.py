@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 
-from sqlalchemy import and_, select
+from sqlalchemy import Select, and_, select
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
@@ -17,6 +17,7 @@ from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.private import bindings
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -40,6 +41,7 @@ def page(
     limit: int = 100,
     after: str | None = None,
     shows_units: bool = True,
+    is_file: bool = False,
 ) -> Page[ListedTwin]:
     """Returns a page of twins.
 
@@ -52,6 +54,7 @@ def page(
         limit: The size of the page.
         after: The previous page's `next`.
         shows_units: Whether the reader gets the unit of each value.
+        is_file: Whether the reader gets all pages, but no `ListedTwin.private`.
 
     Raises:
         LedgerError: BAD_FILTER, BAD_CURSOR, BAD_REQUEST or UNIT_MISMATCH.
@@ -69,6 +72,8 @@ def page(
     blank = [path for path in columns if not items or any(path not in t.values for t in items)]
     notes = warnings.of_list(view, where, sort.removeprefix("-"), blank, is_empty=not items)
     notes += tuple(warnings.of_bare_columns(view, where, () if shows_units else columns))
+    if is_file:
+        notes = (*dict.fromkeys((*notes, *warnings.of_private_columns(view, where, columns))),)
     return replace(paging.page(items, last), warnings=(*notes, *_earlier_unit(view, items)))
 
 
@@ -142,10 +147,30 @@ def values_at(
     for key in reversed(keys_of(path)):
         columns = _point_columns(moment, twin.c.twin_id, key)
         query = select(twin.c.twin_id, *columns).where(moment.has(twin.c.twin_id, [key]), chosen)
+        if bindings.may_be_private(view, key):
+            is_private = bindings.is_private(view, twin.c.twin_id, key)
+            points |= _private_points(moment, key, select(twin.c.twin_id).where(chosen), limit)
+            query = query.where(~is_private)
         for twin_id, number, json, *rest in view.rows(query.order_by(twin.c.twin_id).limit(limit)):
             if (number is not None or json is not None) and large_values.may_decode(view, json):
                 points[twin_id] = Point(key, large_values.decode(view, json, number), *rest)
     return dict(sorted(points.items())[:limit])
+
+
+def _private_points(moment: Moment, key: str, ids: Select[Any], limit: int) -> dict[str, Point]:
+    """Returns the last samples of the first twins that keep a series private."""
+    view, (twin_id,) = moment.view, ids.selected_columns
+    query = ids.where(bindings.is_private(view, twin_id, key), rights.reads(view, twin_id, key))
+    private = [each for (each,) in view.rows(query.order_by(twin_id).limit(POINTS_MAX))]
+    points = dict[str, Point]()
+    for first in range(0, len(private), size := max(limit, _IDS_PER_QUERY)):
+        for each, it in fetching.readable_values(
+            moment, private[first : first + size], key
+        ).items():
+            points[each] = Point(key, it.value, it.time_us, it.version, it.segment_height)
+        if len(points) >= limit:
+            break
+    return points
 
 
 def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
@@ -169,13 +194,16 @@ def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[
     ]
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
-    by_path = dict[str, dict[str, Value]]()
+    by_path, hidden = dict[str, dict[str, Value]](), dict[str, set[str]]()
     for path in columns:
         values = path_values.of_twins(moment, ids, path).items()
         described = {each: models.described(rows[each][1], value) for each, value in values}
         by_path[path] = units.as_written(view, described)
+        private = path_values.private_series(view, [*{*ids} - {*described}], path)
+        hidden[path] = {each.twin_id for each in private}
     for twin_id in ids:
         version, model, owner, retired = rows[twin_id]
         chosen = {path: values[twin_id] for path, values in by_path.items() if twin_id in values}
         rights.confirm(view, twin_id, (path_values.stored(each).key for each in chosen.values()))
-        yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen)
+        closed = tuple(path for path in columns if twin_id in hidden[path])
+        yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen, closed)

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, Self, TypeVar
+from functools import partial
+from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from sqlalchemy import Connection, Executable, select
 
@@ -11,6 +12,8 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import SnapshotState, StoredState
+from twinledger.mirror.lake.snapshot import Snapshot
+from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
 
@@ -20,6 +23,10 @@ LARGE_CHARACTERS_MAX: Final = 8 << 20
 """The JSON of all large values that one query may fetch."""
 ITEMS_MAX: Final = 200_000
 """The items of all lists and maps that one query may decode, besides those of one more value."""
+_POSITION: Final = select(
+    *(schema.mirror.c.height, schema.mirror.c.history_from, schema.blocks.c.time_us),
+    select(schema.records.c.key).filter_by(key=TWIN_COUNT_KEY).exists(),
+).where(schema.blocks.c.height == schema.mirror.c.height)
 
 
 @dataclass(slots=True)
@@ -28,6 +35,13 @@ class Budget:
 
     characters: int = LARGE_CHARACTERS_MAX
     items: int = ITEMS_MAX
+
+
+class LakeAccess(NamedTuple):
+    """The member whose private samples a mirror holds, and how a query opens them."""
+
+    member: str
+    open: Callable[["View"], Snapshot]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +56,8 @@ class View:
         history_from: The first height from which no block's body is missing.
         brief: Whether large values are left out. A page about many twins wants that, or one twin
             could make it slow for everybody.
+        has_private_series: Whether the ledger has any.
+        lake_access: Without it, the reader gets no private sample.
         budget: It is shared by all views of one query.
     """
 
@@ -51,26 +67,29 @@ class View:
     newest_height: int
     history_from: int
     brief: bool = False
+    has_private_series: bool = False
+    lake_access: LakeAccess | None = None
     budget: Budget = field(default_factory=Budget, compare=False)
     _results: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
     @classmethod
-    def open(cls, connection: Connection, identity: str, now_us: int) -> Self:
+    def open(
+        cls,
+        connection: Connection,
+        identity: str,
+        now_us: int,
+        lake_access: LakeAccess | None = None,
+    ) -> Self:
         """Returns an identity's view of the newest height.
 
         Raises:
             LedgerError: MIRROR_NOT_READY, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
                 IDENTITY_NOT_VALID.
         """
-        mirror, blocks = schema.mirror.c, schema.blocks.c
-        position = connection.execute(
-            select(mirror.height, mirror.history_from, blocks.time_us).where(
-                blocks.height == mirror.height
-            )
-        ).first()
+        position = connection.execute(_POSITION).first()
         if position is None:
             raise LedgerError(Code.MIRROR_NOT_READY)
-        height, history_from, block_time_us = position
+        height, history_from, block_time_us, has_private = position
         state, time_us = SnapshotState(connection), max(now_us, block_time_us)
         reader = find_identity(state, names.identity(identity))
         if reader is None:
@@ -79,7 +98,11 @@ class View:
             raise LedgerError(Code.IDENTITY_REVOKED, identity)
         if not reader.valid_at(time_us):
             raise LedgerError(Code.IDENTITY_NOT_VALID, identity)
-        return cls(connection, Visibility(state, reader, time_us), height, height, history_from)
+        return cls(
+            *(connection, Visibility(state, reader, time_us), height, height, history_from),
+            has_private_series=bool(has_private),
+            lake_access=lake_access,
+        )
 
     @property
     def reader(self) -> IdentityRecord:
@@ -90,6 +113,13 @@ class View:
     def state(self) -> StoredState:
         """The newest agreed state, with no regard to rights."""
         return self.visibility.state
+
+    @property
+    def lake(self) -> Snapshot:
+        """The mirror's private samples, with no regard to rights. It is opened on first use."""
+        if self.lake_access is None:
+            raise LedgerError(Code.INTERNAL, "this view has no private samples")
+        return self.once(Snapshot, partial(self.lake_access.open, self))
 
     @property
     def is_past(self) -> bool:
@@ -106,6 +136,10 @@ class View:
         if height < oldest:
             raise LedgerError(Code.PRUNED, f"the oldest height that the mirror has is {oldest}")
         return replace(self, height=height)
+
+    def in_public(self) -> Self:
+        """Returns the view to which every series is as its public samples left it."""
+        return replace(self, has_private_series=False)
 
     def briefly(self) -> Self:
         """Returns the view that leaves out large values."""

@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import chain, islice
 from typing import Final
 
-from sqlalchemy import select
+from sqlalchemy import literal, select, true
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, first_few, printable
@@ -21,8 +21,11 @@ from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private import bindings, gaps, latest
 from twinledger.mirror.reading.sql import rights, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.id_lists import listed_ids
+from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.family import abbreviated_by
@@ -56,7 +59,7 @@ def of_filter(
     for path in paths:
         notes += _of_unknown(scope, path)
         table = alias(schema.typed_values, "warnings")
-        inside = [each.rows(table) for each in typed_lookups.in_use(view, path) if each.field]
+        inside = [each.rows(table) for each in typed_lookups.stored(view, path) if each.field]
         if any(_has_row(scope, table.c.twin_id, table.c.key, each) for each in inside):
             notes.append(
                 f"Twins are left out that have {path} inside an object that was written whole. "
@@ -72,7 +75,9 @@ def of_list(
     scope = _scope(view, where)
     notes = [*_of_filter(view, where, is_empty=is_empty)]
     if sort != "id":
-        notes += chain(_of_unknown(scope, sort), _of_cut(scope, sort))
+        notes += chain(
+            _of_unknown(scope, sort), _of_private_series(scope, sort), _of_cut(scope, sort)
+        )
         notes += _of_sorting(Selection.of(view, where), sort)
     for path in blank:
         notes += chain(_of_unknown(scope, path), _of_split(scope, path))
@@ -119,6 +124,7 @@ def _of_filter(
             yield f"{path} is read as a path, which twins have. The operator is {path}=[A,B]."
         yield from operand_checks.of_condition(scope, condition, predicate, is_empty=is_empty)
         yield from _of_cut(scope, path)
+        yield from _of_private_series(replace(scope, within=within), path)
         if is_empty or (predicate.negated and not predicate.comparisons):
             yield from _of_unknown(scope, path)
         else:
@@ -183,7 +189,47 @@ def _of_private(scope: Selection, path: str) -> Iterator[str]:
         yield f"Some twins keep {path} private. Lists and filters do not see private values."
 
 
+def of_private_columns(view: View, where: Filter, paths: Iterable[str]) -> Iterator[str]:
+    """Yields the warnings about private series for a file, which cannot mark its empty cells."""
+    for path in paths:
+        yield from _of_private_series(_scope(view, where), path)
+
+
+def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
+    """Yields the twins whose last samples at a path are hidden, or may not be the last."""
+    view = scope.view
+    for key in {key: 0 for key, _ in typed_lookups.sources_of(path) if bindings.holders(view, key)}:
+        series, items = bindings.of_key(view, key), latest.items(view, key)
+        hidden = [each.twin_id for each in series if each.hidden and not items.get(each.twin_id)]
+        if named := _selected(scope, hidden):
+            yield (
+                f"The series {path} is private or erased on some twins, so their values were not"
+                f" considered: {some_of(named)}."
+            )
+        doubts = {
+            gap: _selected(scope, ids)
+            for gap, ids in latest.doubts(Moment.of(view), series).items()
+        }
+        yield from gaps.fleet_warnings({gap: ids for gap, ids in doubts.items() if ids})
+
+
+def _selected(scope: Selection, twin_ids: Collection[str]) -> set[str]:
+    """Returns those of some twins that are in a selection."""
+    if scope.within is not None:
+        twin_ids = {*twin_ids}.intersection(scope.within)
+    if not twin_ids:
+        return set()
+    ids = listed_ids(scope.view, [*twin_ids])
+    query = ids.where(scope.includes(ids.selected_columns[0]))
+    return {each for (each,) in scope.view.rows(query)}
+
+
 def _is_held(scope: Selection, path: str) -> bool:
+    for key, _ in typed_lookups.sources_of(path):
+        if holders := bindings.holders(scope.view, key):
+            twin_id = listed_ids(scope.view, holders).selected_columns[0]
+            if _has_row(scope, twin_id, literal(key), true()):
+                return True
     if (
         scope.view.visibility.whole
         and scope.models is None

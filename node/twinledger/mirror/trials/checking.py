@@ -1,6 +1,6 @@
 """Checks a rule's text against the models and the series that the mirror knows."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from sqlalchemy import Select, select
@@ -11,6 +11,8 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
+from twinledger.mirror.reading.private import bindings
+from twinledger.mirror.reading.series.past_values import keys_holding
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
@@ -26,6 +28,7 @@ from twinledger.rule_text import (
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.records import version_name
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -46,7 +49,10 @@ def check(view: View, text: str) -> RuleCheck:
         explanation=tuple(result.explanation),
         types=tuple(TypedPart(part, str(kind)) for part, kind in result.types),
         problems=_listed(result.problems),
-        warnings=_listed(result.warnings),
+        warnings=(
+            *_listed(result.warnings),
+            *(() if result.problems else _unseen(view, result.definition)),
+        ),
     )
 
 
@@ -96,7 +102,18 @@ def _series(view: View, definition: RuleDefinition) -> list[str]:
         series.twin_id.in_(_first_twins(view, definition)),
         rights.reads(view, series.twin_id, SERIES_PREFIX + series.name),
     )
-    return [row.name for row in view.rows(query.distinct().order_by("name").limit(_NAMES_MAX))]
+    names = {row.name for row in view.rows(query.distinct().order_by("name").limit(_NAMES_MAX))}
+    private = bindings.keys_by_twin(view, _first_twins(view, definition))
+    return sorted(names.union(key.removeprefix(SERIES_PREFIX) for _, key in private))[:_NAMES_MAX]
+
+
+def _unseen(view: View, definition: RuleDefinition) -> Iterator[RuleProblem]:
+    """Yields a warning for each input that one of those twins keeps private."""
+    private = {key: it for it, key in bindings.keys_by_twin(view, _first_twins(view, definition))}
+    for key in keys_holding(read_definition(definition).watched_paths) if private else ():
+        if key in private:
+            text = f"{key} is private on {private[key]}, and rules cannot see private samples"
+            yield RuleProblem(1, 1, text)
 
 
 def _properties(view: View, definition: RuleDefinition) -> list[str]:

@@ -20,8 +20,11 @@ from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.private import bindings, fleet, gaps
+from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.series.corrections import count_in
 from twinledger.mirror.reading.series.past_values import keys_below, keys_holding, value_at
+from twinledger.mirror.reading.series.samples import span_in
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -157,6 +160,9 @@ class _Replay:
         if (keys := self._keys(twin_id, paths)) is None:
             self.report.hidden += 1
             return
+        if self._private(twin_id, keys):
+            self.report.blind += 1
+            return
         self.report.twins += 1
         self.report.closed_to_rule += not self._rule_reads(twin, paths)
         self.report.corrections += sum(count_in(view, twin_id, key, self._period) for key in keys)
@@ -172,6 +178,17 @@ class _Replay:
         keys = [*filter(reads, sorted({*keys_holding(paths), *self._parts(twin_id, paths)}))]
         self.counts.work += _KEY_WORK * len(keys)
         return keys
+
+    def _private(self, twin_id: str, keys: Iterable[str]) -> list[Bound]:
+        """Returns the private series among some keys, unless the period has only public samples."""
+        view, period = self._view, self._period
+        return [
+            each
+            for each in filter(None, (bindings.find(view, twin_id, key) for key in keys))
+            if gaps.of_series(view, each, period)
+            or fleet.sums(view, [each], period)
+            or not span_in(view, twin_id, each.key, period)
+        ]
 
     def _parts(self, twin_id: str, paths: Sequence[str]) -> Iterator[str]:
         """Yields the properties below the rule's inputs, which make reading those an error."""
@@ -281,6 +298,7 @@ class _SecondReplay(_Replay):
     ) -> None:
         super().__init__(view, report, period, limit)
         self._second = second
+        self._as_recorded = as_recorded
         self._models = _models(view, report.definition)
         needs_clock = second.silent or second.relationships or self._definition.expression.reads_now
         self._looks_for_imports = bool(needs_clock) and not as_recorded
@@ -294,10 +312,16 @@ class _SecondReplay(_Replay):
         view, report, period = self._view, self.report, self._period
         if not (timelines := self._timelines(twin.twin_id)):
             return
+        private = [it for each in timelines for it in self._private(each.twin_id, each.keys)]
+        if any(self._as_recorded or gaps.is_closed(view, each, period) for each in private):
+            report.blind += 1
+            return
+        report.private += bool(private)
+        report.lacking += bool(gaps.of_fleet(view, private, period))
         report.twins += 1
         own, rows_max = timelines[0], self._work_left() // _ROW_WORK
         is_imported = self._looks_for_imports and clocks.is_imported(own, period.from_us)
-        if report.each_sample or is_imported:
+        if report.each_sample or is_imported or private:
             report.by_own_times += 1
             report.corrections += sum(count_in(view, own.twin_id, it, period) for it in own.keys)
             course = clocks.by_readings(timelines, period, rows_max // 3)  # each is a step
@@ -379,18 +403,18 @@ class _SecondReplay(_Replay):
             targets = f"for each {EACH_ID} of the {count:,} related by {action.relationship}"
             sentences += [f"{targets}: {sentence(each)}" for each in act.each]
         query = select(schema.updates).filter_by(twin_id=twin_id, version=act.version)
-        update = self._view.row(query) if act.version else None
+        update = self._view.row(query) if act.version > 0 else None
         return TrialOutcome(
             verdict=judgement.verdict,
             twin_id=twin_id,
             time_us=act.time_us,
             block_time_us=update.block_time_us if update else act.now_us,
-            height=update.height if update else 0,
+            height=update.height if update else max(-act.version, 0),
             transaction_id=self._transaction_id(update) if update else b"",
-            version=act.version,
+            version=max(act.version, 0),
             sentences=tuple(filter(None, sentences)),
             inputs=listed_inputs(act.inputs, self.counts),
-            triggered=update is None,
+            triggered=update is None and act.version >= 0,
             related_twins=count,
         )
 

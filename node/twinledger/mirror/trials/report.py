@@ -29,6 +29,9 @@ class Report:
         hidden: The twins whose inputs the reader may not read.
         closed_to_rule: Those whose inputs the rule could not read.
         often_related: Those that have had more than `TARGETS_MAX` targets of one relationship.
+        private: Those with a private input, which were replayed as if the rule could see it.
+        blind: Those with a private input that were left out.
+        lacking: Those of `private` whose samples have gaps.
         cut_at: Where the work ran out; empty if it did not.
     """
 
@@ -47,6 +50,9 @@ class Report:
     hidden: int = 0
     closed_to_rule: int = 0
     often_related: int = 0
+    private: int = 0
+    blind: int = 0
+    lacking: int = 0
     cut_at: str = ""
 
     def trial(self, text: str, since_us: int, until_us: int | None, height: int) -> Trial:
@@ -81,6 +87,11 @@ class Report:
             how = f"{self.by_own_times:,} with {how}, and the others as recorded"
         yield f"Replayed {plural(replayed, 'transaction')} of {twins}, {how}."
         yield "The period goes by the readings' own times, not by when they were recorded."
+        if self.private:
+            yield (
+                "Rules cannot see private samples, so on the ledger this one would NOT act on those"
+                f" of {plural(self.private, 'twin')}. The replay takes them as if they were public."
+            )
         if self.unseen_samples:
             yield (
                 "A rule of the first edition reads only the latest sample of a batch, so it would"
@@ -161,6 +172,13 @@ class Report:
         """Yields a sentence for each part of the period that was not judged."""
         if self.hidden:
             yield f"Left out {plural(self.hidden, 'twin')} whose inputs you may not read."
+        if self.blind:
+            yield (
+                f"Left out {plural(self.blind, 'twin')} with a private series among the inputs."
+                " Rules cannot see private samples."
+            )
+        if self.lacking:
+            yield f"The private samples of {plural(self.lacking, 'twin')} have gaps in this period."
         if self.often_related:
             twins = plural(self.often_related, "twin")
             yield f"Left out {twins} with over {TARGETS_MAX} targets of a relationship over time."

@@ -73,7 +73,8 @@ class Act(NamedTuple):
     """One time that the rule would have acted.
 
     Attributes:
-        version: The twin's version, if a change of it was the cause; else 0.
+        version: The twin's version, if a change of it was the cause; the negated height of a
+            private sample; else 0.
         inputs: Each path with its previous value and that of the moment.
         each: The operations for every related twin, with `EACH_ID` as their target.
         silent_since_us: When a value that had to be silent was last written; 0 if none was.

@@ -17,6 +17,7 @@ from twinledger.mirror.database.corrected_samples import AS_RECORDED
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
+from twinledger.mirror.reading.private.log import Log, Logged
 from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed_value, value_at
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.large_values import items_in
@@ -169,6 +170,8 @@ class Timeline:
                 query.where(period.includes(time_us)).order_by(time_us).limit(1)
             ):
                 firsts.append((row.time_us, row.version))
+        for log in filter(None, (Log.of(self.view, self.twin_id, key) for key in self.keys)):
+            firsts += [(it.time_us, log.model_version(it.height)) for it in log.first(period, 1)]
         return min(firsts, default=None)
 
     def by_own_time(
@@ -196,6 +199,9 @@ class Timeline:
             writes = [
                 (it.version, self._write(key, it)) for it in (*self.view.rows(last.limit(1)), *rows)
             ]
+            if log := Log.of(self.view, self.twin_id, key):
+                private, complete_us = _private(log, period, rows_max // shares)
+                writes, end_us = writes + private, min(end_us, complete_us)
             if key in undated and not is_series(key):
                 row = self.view.row(query.order_by(columns.version).limit(1))
                 if row and row.observed_at_us is None and undated[key] < row.time_us:
@@ -280,6 +286,17 @@ class Timeline:
         return rows, weight > rows_max
 
 
-def _sample(series: str, row: Row[Any], written_us: int) -> Write:
+def _private(log: Log, period: Period, rows_max: int) -> tuple[list[tuple[int, Write]], int]:
+    """Returns a period's private samples and the one before, and where they end.
+
+    They update no twin, so their versions are their negated heights.
+    """
+    rows, series = log.first(period, rows_max + 1), log.series.key.removeprefix(SERIES_PREFIX)
+    every = (*log.last(Period.of(None, period.from_us), 1), *rows)
+    end_us = rows[-1].time_us if len(rows) > rows_max else INT_MAX
+    return [(-each.height, _sample(series, each, each.time_us)) for each in every], end_us
+
+
+def _sample(series: str, row: Row[Any] | Logged, written_us: int) -> Write:
     value = values.sample_of(row.number, row.json)
     return Write(SERIES_PREFIX + series, value, row.time_us, written_us)

@@ -151,10 +151,19 @@ class Shells:
             component, path = (first, rest) if first in components else ("", [first, *rest])
             return path if (section, component) == (outline.section, outline.component) else []
 
-        for key, value in twin.values.items():
+        values, private = twin.values, {each.key: each for each in twin.private_series}
+        for key, series in private.items():
+            if key not in values and (path := path_of(key)):
+                element = elements.of_value(None, *part_at(parts, series.name))
+                yield path, element.described(elements.extensions(key=key, private="true"))
+        for key, value in values.items():
             if path := path_of(key):
                 element = elements.of_value(value.value, *part_at(parts, value.path))
-                yield path, element.described(_source(key, value.time_us, value.origin))
+                mark = "true" if key in private else None
+                yield (
+                    path,
+                    element.described(_source(key, value.time_us, value.origin, private=mark)),
+                )
         for content in twin.contents:
             if not content.erased and (path := path_of(content.path)):
                 name = content.path.partition("/")[2]

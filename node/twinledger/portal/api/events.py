@@ -28,10 +28,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, watched_id
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import chain, history
+from twinledger.mirror.reading.answers import sparse_json
+from twinledger.mirror.reading.series import live
 from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import ApiRequest, Asker, escaping
 from twinledger.portal.api.exporting import InTurn
-from twinledger.portal.api.responses import json_text
+from twinledger.portal.api.responses import json_text, warnings_header
 from twinledger.portal.api.schemas import schema_of
 from twinledger.portal.web.errors import body_of
 from twinledger.queries.updates import WHOLE_BLOCK
@@ -51,10 +53,19 @@ _ID: Final = re.compile(r"([0-9]{1,18})(?::([0-9]{1,10})(?::([0-9a-f]{16}))?)?")
 
 @dataclass(frozen=True, slots=True)
 class UpdatesEvent:
-    """The data of the event `updates`: what you may read of the updates of one transaction."""
+    """The data of the event `updates`: what you may read of the updates of one transaction.
+
+    Attributes:
+        private: With `private=true`, what it added to private series; absent if nothing.
+    """
 
     cursor: Cursor
     updates: tuple[TwinUpdate, ...]
+    private: tuple[live.PrivateUpdate, ...] = ()
+
+    def to_json(self) -> object:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +134,9 @@ async def stream_updates(
         str | None,
         Query(description="An event's id, a receipt's cursor, or the height of a list. Else: now."),
     ] = None,
+    private: Annotated[
+        bool, Query(description="Add the private samples that you may read. It needs `twin`.")
+    ] = False,
     last_event_id: Annotated[
         str | None, Header(description="Browsers send it when they reconnect. It beats `after`.")
     ] = None,
@@ -130,7 +144,9 @@ async def stream_updates(
     """Streams the updates that you may read, in the chain's order, without gaps or duplicates."""
     text = last_event_id or after
     start = None if text is None else _Position.parse(text)
-    stream = _Stream(asker, twin or (), prefix)
+    if private and (prefix or not twin):
+        raise LedgerError(Code.BAD_REQUEST, "private=true goes with twin, and not with prefix")
+    stream = _Stream(asker, twin or (), prefix, private)
     return InTurn(asker.mirror.streams, asker.identity, partial(stream.begin, start))
 
 
@@ -141,6 +157,7 @@ class _Stream:
     api_request: ApiRequest
     twin_ids: Sequence[str]
     prefix: str
+    private: bool
 
     async def begin(self, start: _Position | None) -> Response:
         """Returns the answer. A position that cannot be resumed is refused with a status."""
@@ -148,6 +165,11 @@ class _Stream:
             await self._wait_beyond(start.cursor.height - 1, CATCHING_UP_S)
         first = await self._read(start)
         headers = {"X-Accel-Buffering": "no"}  # or nginx would hold events back
+        named = () if self.prefix else self.twin_ids
+        notes = await self.api_request.ask(
+            lambda view: [*live.warnings(view, named, is_wanted=self.private)]
+        )
+        headers |= warnings_header(notes)
         return StreamingResponse(self._events(first), headers=headers, media_type=_MEDIA_TYPE)
 
     async def _events(self, batch: _Batch) -> AsyncIterator[str]:
@@ -180,24 +202,28 @@ class _Stream:
 
     async def _read(self, position: _Position | None) -> _Batch:
         caught_up = self.api_request.mirror.follower.progress.lag == 0
-        return await self.api_request.ask(_batch, position, self.twin_ids, self.prefix, caught_up)
+        return await self.api_request.ask(_batch, position, self, caught_up)
 
 
-def _batch(
-    view: View, position: _Position | None, twin_ids: Sequence[str], prefix: str, caught_up: bool
-) -> _Batch:
+def _batch(view: View, position: _Position | None, stream: _Stream, caught_up: bool) -> _Batch:
     if position is not None and position.block is not None:
         chain.require_block(view, position.cursor.height, position.block, caught_up=caught_up)
     cursor = None if position is None else position.cursor
-    batch = history.updates_after(view, cursor, twin_ids=twin_ids, prefix=prefix)
-    heights = {batch.cursor.height, *(update.origin.height for update in batch.updates)}
-    hashes, events = chain.hashes(view, heights), []
-    for cursor, updates in groupby(batch.updates, _cursor_of):
-        content = UpdatesEvent(cursor, tuple(replace(each, cursor=cursor) for each in updates))
-        events.append(_Position.of(cursor, hashes).event("updates", content))
-    end = _Position.of(batch.cursor, hashes)
-    return _Batch("".join(events), end, batch.complete)
+    batch = history.updates_after(view, cursor, twin_ids=stream.twin_ids, prefix=stream.prefix)
+    private, end = list[live.PrivateUpdate](), batch.cursor
+    if stream.private and cursor is not None:
+        private, end = live.after(view, stream.twin_ids, cursor, end)
+    events = {
+        at: UpdatesEvent(at, tuple(replace(each, cursor=at) for each in updates))
+        for at, updates in groupby(batch.updates, _cursor_of)
+        if at <= end
+    }
+    for at, added in groupby(private, _cursor_of):
+        events[at] = replace(events.get(at, UpdatesEvent(at, ())), private=tuple(added))
+    hashes = chain.hashes(view, {each.height for each in (end, *events)})
+    texts = (_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events))
+    return _Batch("".join(texts), _Position.of(end, hashes), batch.complete and end == batch.cursor)
 
 
-def _cursor_of(update: TwinUpdate) -> Cursor:
+def _cursor_of(update: TwinUpdate | live.PrivateUpdate) -> Cursor:
     return Cursor(update.origin.height, update.origin.index)

@@ -31,10 +31,11 @@ from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.ledger.wire import is_repeated
-from twinledger.mirror.reading.answers import Link, ListedTwin, Page, TwinDetail
+from twinledger.mirror.reading.answers import PRIVATE_FIELDS, Link, ListedTwin, Page, TwinDetail
 from twinledger.mirror.reading.chain import Transaction
 from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.portal.web.errors import ErrorBody
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
@@ -71,6 +72,7 @@ _PLAIN: Final[dict[object, Schema]] = {
     Timestamp: {"$ref": f"{_REFERENCE}TypedValue"},
 }
 _FURTHER_FIELDS: Final[dict[type, dict[str, Any]]] = {
+    Gap: {"sentence": str},
     ProposalDetail: {"plan_hash": bytes},
     Totals: {"mean": float | None},
     TransactionReceipt: {"cursor": Cursor},
@@ -145,7 +147,8 @@ def _page(item: Schema) -> Schema:
         "height": schema_of(int)
         | {"description": "The height of this page and of all later ones."},
     }
-    return {"type": "object", "properties": properties, "required": list(properties)}
+    gaps = schema_of(list[Gap]) | {"description": "What it lacks of a private series, if anything."}
+    return {"type": "object", "properties": properties | {"gaps": gaps}, "required": [*properties]}
 
 
 def _union(kinds: Sequence[Any]) -> Schema:
@@ -198,6 +201,7 @@ def _record(kind: type) -> Schema:
         for name, hint in (fields | _FURTHER_FIELDS.get(kind, {})).items()
     }
     optional = [name for base in kind.__mro__ for name in _ABSENT_IF_EMPTY.get(base, ())]
+    optional += PRIVATE_FIELDS
     return {
         "type": "object",
         "description": (inspect.getdoc(declared) or "").partition("\n")[0],

@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
+from twinledger.client import Proof
 from twinledger.inputs.durations import FROM_NOW
 from twinledger.inputs.steps import Steps, check_hours, hour_bound
 from twinledger.inputs.times import iso_time
@@ -15,7 +16,7 @@ from twinledger.inputs.zones import local_microseconds, local_text, offset_us, z
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.proofs import proving
+from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import time_of
@@ -34,6 +35,7 @@ from twinledger.mirror.reading.series.recorded_hours import RecordedSample
 from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.portal.api.dependencies import (
     FILTERS,
@@ -350,11 +352,19 @@ async def get_totals(
         raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
+    result = await asker.ask(_proven_totals, twin, series, proof, hourly=hourly)
+    return await options.proven(result, f"{twin}-{series}-totals", proof)
+
+
+def _proven_totals(
+    view: View, twin: str, series: str, proof: Proof, *, hourly: bool
+) -> SeriesTotals:
+    if proof.series is not None:
+        return response_verification.private_totals(view, proof.series, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)
     periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
-    warnings = await asker.ask(totals.warnings, twin, series, combined(periods))
-    result = SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
-    return await options.proven(result, f"{twin}-{series}-totals", proof)
+    warnings = totals.warnings(view, twin, series, combined(periods))
+    return SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
 
 
 @router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)

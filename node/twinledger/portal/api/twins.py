@@ -117,7 +117,14 @@ async def list_twins(
     paths = [each for each in paths if each != OWN_NAME.name]
     table = (*own, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
     shows_units = all_columns or options.form == "json"
-    page = partial(twins.page, where=asker.where, sort=sort, columns=paths, shows_units=shows_units)
+    page = partial(
+        twins.page,
+        where=asker.where,
+        sort=sort,
+        columns=paths,
+        shows_units=shows_units,
+        is_file=options.form != "json",
+    )
     return await options.answer(asker, "twins", table, page, at)
 
 
@@ -145,8 +152,8 @@ async def get_twin(
 ) -> Response:
     """Returns all that you may read of a twin. Its `ETag` is its version.
 
-    A proof covers its own fields, values and outgoing relationships, but not incoming ones, units
-    and rules. That of an old height may take a minute.
+    A proof covers its own fields, values and outgoing relationships, but not incoming ones, units,
+    rules and private samples. That of an old height may take a minute.
     """
     if options.wanted and time is not None:
         detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
@@ -183,15 +190,13 @@ async def get_value(
 
     The proof of a current value discloses nothing else. That of an earlier one is usually the
     transaction that wrote it, unless you ask for `claim=property`, which may take a minute. A
-    private value is there for its readers, without a proof.
+    private value is there for its readers, without a proof. That of a private sample has its hour.
     """
     if claim and (time is not None or not options.wanted):
         raise LedgerError(Code.BAD_REQUEST, "claim goes with proof or format, and not with time")
     height = await _provable_height(asker, at) if claim or (at and options.wanted) else None
     at = at if height is None else str(height)
-    keys, time_us = filters.keys_of(path), time_of("time", time)
-    value = await asker.ask_at(at, details.one_value, twin, keys, time_us=time_us)
-    value = value or await asker.ask_at(at, path_values.of_twin, twin, path, time_us)
+    value, notes = await asker.ask_at(at, _value_at, twin, path, time_of("time", time))
     if isinstance(value, path_values.Field) and options.wanted:
         detail = f"{value.whole.path} was written whole, so only all of it has a proof"
         raise LedgerError(Code.BAD_REQUEST, detail)
@@ -209,7 +214,17 @@ async def get_value(
             return (await response_verification.for_value_at(*asked, height)).proof
         return (await response_verification.for_value(*asked)).proof
 
-    return await options.answer(value, f"{twin}-{path}", prove)
+    response = await options.answer(value, f"{twin}-{path}", prove)
+    response.headers.update(warnings_header(notes))
+    return response
+
+
+def _value_at(
+    view: View, twin: str, path: str, time_us: int | None
+) -> tuple[Value | Content | None, tuple[str, ...]]:
+    value = details.one_value(view, twin, filters.keys_of(path), time_us=time_us)
+    value = value or path_values.of_twin(view, twin, path, time_us)
+    return value, details.last_sample_warnings(view, twin, path, time_us, has_value=bool(value))
 
 
 async def _provable_height(asker: ApiRequest, at: str | None) -> int:

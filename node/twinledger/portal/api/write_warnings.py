@@ -47,7 +47,7 @@ def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[Fi
     findings: list[Finding | None] = [
         label_warning(each, meant) for each in labels if (meant := mistaken_for(each, model_ids))
     ]
-    twin_of = cache(partial(details.get, view.briefly()))
+    twin_of = cache(partial(details.get, view.briefly().in_public()))
     for part, times_us in islice(stated_times(operations).items(), _PARTS_MAX):
         earlier_us = []
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):

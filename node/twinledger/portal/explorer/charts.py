@@ -152,6 +152,11 @@ class TimeChart:
         )
         options["series"][0]["markLine"]["data"] = marks
 
+    def clear_drawing(self) -> None:
+        """Forgets what it has drawn, here and in the browser."""
+        for each in self._chart.options["series"]:
+            each["data"] = []
+
     def draw(
         self,
         drawing: Drawing,

@@ -92,11 +92,13 @@ def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN
     # The proof has the technical name, so it stands beside the model's.
     label = name if model.name(value.key) == name else f"{model.name(value.key)} ({name})"
     verb = "set" if value.key.startswith("desired/") else "reported"
-    verb = "corrected" if value.corrected_version else verb
-    stressed = f"{twin_id}'s {label} {'to' if value.corrected_version else 'as'} {amount}"
+    verb = "corrected" if value.is_corrected else verb
+    stressed = f"{twin_id}'s {label} {'to' if value.is_corrected else 'as'} {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
     check = _by(visit, response_verification.for_value, twin_id, value, with_author=True)
+    if value.segment_height:
+        subject += " The proof's file holds the private readings of that hour."
     return Claim(subject, f"{twin_id}-{name}", check, stressed, _units([value.unit]))
 
 
@@ -141,9 +143,12 @@ def of_request(visit: Visit, command: Command) -> Claim:
     return Claim(subject, stem, _by(visit, response_verification.for_request, command))
 
 
-def of_twin(visit: Visit, twin_id: str) -> Claim:
+def of_twin(visit: Visit, twin_id: str, *, has_private_series: bool = False) -> Claim:
     """Returns the claim of all that the principal may read of a twin now."""
-    return Claim(f"{twin_id} as it is now.", twin_id, _by(visit, proving.prove_twin, twin_id))
+    limits = ("Private readings, which have their own Verify.",) if has_private_series else ()
+    return Claim(
+        f"{twin_id} as it is now.", twin_id, _by(visit, proving.prove_twin, twin_id), limits=limits
+    )
 
 
 def of_block(visit: Visit, height: int) -> Claim:
@@ -194,6 +199,8 @@ def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim
 
     async def check() -> Checked:
         proof = (await fetch()).proof
+        if lacking := proof.proven.claim.facts.get("gaps"):
+            return Checked(proof, lacking[0]["sentence"], "the figures of the whole period")
         if proof.proven.claim.facts["totals"]["corrections"] > twin.corrections:
             advice = "Load the page again: readings have been corrected since."
             return Checked(proof, advice, "the page's figures, which lack a correction")

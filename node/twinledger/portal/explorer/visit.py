@@ -164,7 +164,8 @@ class Visit:
     def _progress(self) -> tuple[object, ...]:
         progress = self.mirror.follower.progress
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
-        return progress.height, progress.history_height, progress.phase, node
+        lake = self.mirror.follower.lake.head.version
+        return progress.height, progress.history_height, progress.phase, node, lake
 
     async def _tick(self) -> None:
         self._ages = [each for each in self._ages if not each[0].is_deleted]

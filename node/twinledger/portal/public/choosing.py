@@ -16,6 +16,7 @@ from twinledger.ledger.escapes import escape_path, escape_relationship, path_nam
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private.bindings import is_private, keys_by_twin
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.portal.public.content import RECORD_BYTES_MAX, in_other_form, is_below
@@ -94,6 +95,11 @@ def choose(
     model = model_named(view, name)
     existing = _existing_keys(view, model)
     keys = dict.fromkeys(_value_key(view, model, each, existing) for each in values)
+    for key in keys:
+        own = _of_own_twins(view, model, _TWINS.twin_id, _TWINS.twin_id)
+        if twin_id := view.scalar(own.where(is_private(view, _TWINS.twin_id, key)).limit(1)):
+            detail = f"{key} of {twin_id} is a private series, and those are never published"
+            raise LedgerError(Code.BAD_REQUEST, detail)
     parts = dict.fromkeys(
         PartRelationship(
             name=_relationship(view, model, each, incoming=is_incoming), incoming=is_incoming
@@ -135,6 +141,7 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
         is_it: ColumnElement[bool] = (table.c.section == "reported") & (table.c.path == path)
         if key.startswith(_SERIES):
             table, is_it = schema.series, schema.series.c.name == path
+            is_it &= ~is_private(view, table.c.twin_id, key)
         return PublishedValue(
             key,
             models_of(view).unit_and_label(model, key)[1],
@@ -283,6 +290,8 @@ def _existing_keys(view: View, model: str) -> set[str]:
     paths = _of_own_twins(view, model, properties.twin_id, properties.path)
     reported = _distinct(view, paths.where(properties.section == "reported"))
     sampled = _distinct(view, _of_own_twins(view, model, series.twin_id, series.name))
+    own = _of_own_twins(view, model, _TWINS.twin_id, _TWINS.twin_id).limit(_NAMES_MAX)
+    sampled.update(key.removeprefix(_SERIES) for _, key in keys_by_twin(view, own))
     return {_REPORTED + each for each in reported} | {_SERIES + each for each in sampled}
 
 

@@ -20,6 +20,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private.bindings import keys_of_twin
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
 from twinledger.twins import state_kinds
@@ -231,6 +232,8 @@ class _Reader:
         return state_kinds.twin_leaf(key, raw)
 
     def _value(self, twin_id: TwinId, key: str) -> PublicValue:
+        if key in keys_of_twin(self._view, twin_id):  # its last public sample is not its last
+            return PublicValue(key, Status.NOT_RECORDED)
         raw = self._record(twin_id, key.encode())
         if raw is None:
             own = select(schema.properties.c.path).where(schema.properties.c.twin_id == twin_id)

@@ -11,6 +11,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.private.log import ARRIVALS, Log
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
@@ -95,6 +96,8 @@ def overtaken(view: View, twin_id: str, key: str, period: Period) -> Iterator[tu
 
 def _later_versions(view: View, twin_id: str, key: str, time_us: int) -> Iterator[int]:
     """Yields versions that recorded a later time, among them the least."""
+    if log := Log.of(view, twin_id, key):
+        yield from (ARRIVALS + each for each in log.heights(Period.of(time_us + 1, None)))
     rows = Rows.logged(view, key)
     column = rows.table.c
     later = rows.of(twin_id, column.version).where(column.time_us > time_us)

@@ -1,7 +1,9 @@
 """The samples that were replaced or withdrawn. They are for those who may read their series."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
+from operator import itemgetter
 from typing import Any, Final
 
 from sqlalchemy import Row, Select, func, literal, select, tuple_
@@ -13,22 +15,27 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.private import bindings, changes, gaps
+from twinledger.mirror.reading.private.bindings import Bound
+from twinledger.mirror.reading.private.changes import Correction
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import of_series
-from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import merged
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
 _CHANGE: Final = schema.corrections.c
+_ONLY_FOR_READERS: Final = "Corrections of private series are listed only for their readers."
 _REPLACED: Final = schema.replaced_samples.c
 _ORDER: Final = (
     *(_CHANGE.height, _CHANGE.transaction_index),
     *(_CHANGE.twin_id, _CHANGE.version, _CHANGE.position),
 )
-ALWAYS: Final = Period.of(None, None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +47,7 @@ class CorrectedSample:
         old: Its value before.
         new: Its value afterwards; None if it was withdrawn.
         reason: Why it was changed, in the words of the authors.
-        version: The version that the correction gave the twin.
+        version: The version that the correction gave the twin; 0 for a private sample.
         origin: Who corrected it, and when.
         recorded_version: The version that recorded it; None if the mirror lacks that block.
         unit: That of both values, from the model under which it was recorded; may be empty.
@@ -88,6 +95,7 @@ def page(
     query = readable(paging.view).where(period.includes(_CHANGE.time_us))
     if twin_id is not None:
         query = query.where(_CHANGE.twin_id == view.twin(twin_id).twin_id)
+    name = None
     if series is not None:
         name = names.path(series.removeprefix(SERIES_PREFIX), PATH_DEPTH_MAX)
         query = query.where(_CHANGE.series == name)
@@ -95,8 +103,44 @@ def page(
         start = (literal(n, column.type) for n, column in zip(paging.position, _ORDER, strict=True))
         query = query.where(_CHANGE.height <= paging.position[0], tuple_(*_ORDER) < tuple_(*start))
     rows = view.rows(query.order_by(*(each.desc() for each in _ORDER)).limit(limit + 1))
-    listed, last = split(rows, limit, lambda row: [getattr(row, each.name) for each in _ORDER])
-    return paging.page(of_rows(view, listed), last)
+    private = _private_series(paging.view, twin_id, name, period)
+    entries = [(tuple(getattr(row, each.name) for each in _ORDER), row) for row in rows]
+    entries += changes.newest(paging.view, private, period, paging.position, limit + 1)
+    listed, last = split(sorted(entries, key=itemgetter(0), reverse=True), limit, itemgetter(0))
+    public = iter(of_rows(view, [it for _, it in listed if not isinstance(it, Correction)]))
+    items = [
+        of_private(view, it) if isinstance(it, Correction) else next(public) for _, it in listed
+    ]
+    if after or not view.has_private_series:
+        return paging.page(items, last)
+    if name and twin_id and private and not items and gaps.is_closed(view, private[0], period):
+        raise gaps.refusal(view, private[0], period)
+    lacking = gaps.of_fleet(view, private, period)
+    notes = gaps.fleet_warnings(lacking) + (() if twin_id else (_ONLY_FOR_READERS,))
+    return replace(paging.page(items, last), warnings=notes, gaps=merged(lacking))
+
+
+def _private_series(
+    view: View, twin_id: str | None, name: str | None, period: Period
+) -> list[Bound]:
+    series = changes.corrected(view, period) if twin_id is None else bindings.of_twin(view, twin_id)
+    return [each for each in series if name is None or each.key == SERIES_PREFIX + name]
+
+
+def of_private(view: View, change: Correction) -> CorrectedSample:
+    """Returns the change of a private sample."""
+    twin_id, key = change.series.twin_id, change.series.key
+    eras = view.once((units.Era, twin_id, key), partial(units.eras_of, view, twin_id, key))
+    return CorrectedSample(
+        *(twin_id, key.removeprefix(SERIES_PREFIX), change.time_us),
+        old=large_values.decode(view, change.old_json),
+        new=large_values.decode(view, change.json, change.number),
+        withdrawn=change.withdrawn,
+        reason=change.reason,
+        version=0,
+        origin=change.origin,
+        unit=units.unit_at(eras, None, change.target_height),
+    )
 
 
 def readable(view: View) -> Select[Any]:
@@ -158,12 +202,12 @@ def of_values_written_by(
     if not sample_values.corrected_height(view):
         return [], 0
     ids, replaced = schema.series_ids.c, schema.replaced_samples.alias().c
-    changes = select(replaced.corrected_version, replaced.corrected_position).where(
+    made = select(replaced.corrected_version, replaced.corrected_position).where(
         replaced.series_id.in_(select(ids.series_id).where(ids.twin_id == twin_id)),
         replaced.since_version == version,
     )
     query = readable(view).where(
-        _CHANGE.twin_id == twin_id, tuple_(_CHANGE.version, _CHANGE.position).in_(changes)
+        _CHANGE.twin_id == twin_id, tuple_(_CHANGE.version, _CHANGE.position).in_(made)
     )
     return first_of(view, query, limit)
 
@@ -177,17 +221,23 @@ def first_of(view: View, query: Select[Any], limit: int) -> tuple[list[Corrected
 
 def count_in(view: View, twin_id: str, key: str, period: Period) -> int:
     """Returns how many times a key's samples in a period were changed, ignoring rights."""
+    private = len(log.changes(period)) if (log := Log.of(view, twin_id, key)) else 0
     if not (is_series(key) and sample_values.corrected_height(view)):
-        return 0
-    return int(view.scalar(select(func.count()).where(*within(view, twin_id, key, period))))
+        return private
+    return private + int(
+        view.scalar(select(func.count()).where(*within(view, twin_id, key, period)))
+    )
 
 
 def authors_in(view: View, twin_id: str, key: str, period: Period) -> set[str]:
     """Returns those who gave a key's samples in a period new values, ignoring rights."""
+    private = set[str]()
+    if log := Log.of(view, twin_id, key):
+        private.update(*(log.origin(it).authors for it in log.changes(period) if not it.withdrawn))
     if not (is_series(key) and sample_values.corrected_height(view)):
-        return set()
+        return private
     query = select(_CHANGE.authors).where(*within(view, twin_id, key, period), ~_CHANGE.withdrawn)
-    return {author for (text,) in view.rows(query.distinct()) for author in text.split()}
+    return private | {author for (text,) in view.rows(query.distinct()) for author in text.split()}
 
 
 def within(view: View, twin_id: str, key: str, period: Period) -> tuple[Sql, ...]:

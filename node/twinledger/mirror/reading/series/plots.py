@@ -5,17 +5,22 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, select
 
 from twinledger.inputs.units import SAME, conversion
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
+from twinledger.mirror.reading.private import bindings, gaps
+from twinledger.mirror.reading.private.changes import newest
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.sql.lookups import Rows
-from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.view import View
 
 POINTS_MAX: Final = 500
@@ -107,9 +112,29 @@ def plot(
     )
 
 
+def plot_or_gaps(
+    view: View, twin_id: str, key: str, *, from_us: int | None, to_us: int | None, zone: tzinfo
+) -> Plot:
+    """Like `plot`, but a period that is private or erased as a whole has only gaps and warnings."""
+    series, period = bindings.find(view, twin_id, key), Period.of(from_us, to_us)
+    try:
+        return plot(view, twin_id, key, from_us=from_us, to_us=to_us, zone=zone)
+    except LedgerError as error:
+        if series is None or error.code not in (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
+            raise
+    lacking = gaps.of_series(view, series, period)
+    return Plot(
+        Chart(twin_id, key, "", 0, (), view.height, warnings=gaps.warnings(lacking), gaps=lacking)
+    )
+
+
 def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
     where = corrections.within(view, chart.twin_id, chart.key, period)
     changes, _ = corrections.first_of(view, corrections.readable(view).where(*where), _REPLACED_MAX)
+    if log := Log.of(view, chart.twin_id, chart.key):
+        private = newest(view, [log.series], period, None, _REPLACED_MAX)
+        changes += [corrections.of_private(view, each) for _, each in private]
+        changes = sorted(changes, key=lambda each: -each.time_us)[:_REPLACED_MAX]
 
     def number(change: CorrectedSample, value: object) -> float | None:
         converting = conversion(change.unit, chart.unit)
@@ -127,25 +152,38 @@ def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | Non
         return None
     rows = Rows.logged(view, key)
     times = rows.of(twin_id, rows.table.c.time_us).order_by(rows.table.c.time_us.desc())
+    if log := Log.of(view, twin_id, key):
+        recent: list[int] = [
+            it[0] for it in (*log.last(ALWAYS, count), *view.rows(times.limit(count)))
+        ]
+        return sorted(recent)[-count] if len(recent) >= count else None
     time_us: int | None = view.scalar(times.offset(count - 1).limit(1))
     return time_us
 
 
-def _query(view: View, chart: Chart, period: Period) -> Select[Any]:
-    """Returns the query for `arrivals.columns`, the number and the time of recording."""
-    numbers, twin_id, block = Numbers(view, chart.key, chart.boolean), chart.twin_id, schema.blocks
+def _numbers(view: View, chart: Chart, period: Period) -> Numbers:
+    """Returns a chart's numbers in its unit."""
+    numbers, twin_id = Numbers(view, chart.key, chart.boolean), chart.twin_id
     used = units.eras_in(numbers, twin_id, units.eras_of(view, twin_id, chart.key), period)
     numbers, change = units.numbers_in(chart.unit, numbers, twin_id, used)
-    if change != SAME:
-        numbers = replace(numbers, conversions=((0, change),))
-    rows, number = numbers.logged()
+    return numbers if change == SAME else replace(numbers, conversions=((0, change),))
+
+
+def _query(numbers: Numbers, twin_id: str, period: Period) -> Select[Any]:
+    """Returns the query for `arrivals.columns`, the number and the time of recording."""
+    (rows, number), block = numbers.logged(), schema.blocks
     recorded = select(block.c.time_us).where(block.c.height == rows.table.c.height)
     query = rows.of(twin_id, *arrivals.columns(rows), number, recorded.scalar_subquery())
     return query.where(period.includes(rows.table.c.time_us)).order_by(*rows.order())
 
 
 def _every(view: View, chart: Chart, period: Period) -> list[Reading]:
-    rows = view.rows(_query(view, chart, period))
+    numbers = _numbers(view, chart, period)
+    rows = [*view.rows(_query(numbers, chart.twin_id, period))]
+    if log := Log.of_numbers(numbers, chart.twin_id):
+        private = log.first(period, EXAMINED_MAX)
+        rows += [(*each.arrival, each.number, log.origin(each).block_time_us) for each in private]
+        rows.sort(key=itemgetter(0))
     marks = arrivals.marks(view, chart.twin_id, chart.key, rows)
     return [Reading(row[0], row[3], row[4], *mark) for row, mark in zip(rows, marks, strict=True)]
 
@@ -154,7 +192,7 @@ def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
     """Returns a sample out of order from each of the last hours that have one."""
     if not is_series(chart.key):
         return []
-    query, readings = _query(view, chart, period).limit(1), []
+    query, readings = _query(_numbers(view, chart, period), chart.twin_id, period).limit(1), []
     column = query.selected_columns
     drawn = Period(chart.buckets[0].from_us, chart.buckets[-1].to_us)
     hours = arrivals.overtaken(view, chart.twin_id, chart.key, drawn)

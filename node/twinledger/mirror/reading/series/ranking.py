@@ -1,9 +1,10 @@
 """Ranks twins by the numbers of a series or property in a period.
 
 The database computes each twin's figures, and also orders them where they compare as they are.
-Figures that need a conversion, and increases, are ordered here.
+Figures that need a conversion, increases, and those of private series are ordered here.
 """
 
+import heapq
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -22,6 +23,7 @@ from twinledger.mirror.reading.answers import (
     RankedTwin,
     Ranking,
     Unconverted,
+    Unranked,
     UnrankedReason,
     is_series,
 )
@@ -29,15 +31,19 @@ from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.private import bindings, fleet, gaps
+from twinledger.mirror.reading.private.rankings import Entrants
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.series.unranked import Absentees
-from twinledger.mirror.reading.sql import buckets, rights, typed_lookups
+from twinledger.mirror.reading.sql import buckets, rights
 from twinledger.mirror.reading.sql.counters import CounterKind
+from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
+from twinledger.proofs.series.gaps import merged
 from twinledger.proofs.wording.phrases import listing
 
 RANKED_MAX: Final = 1_000
@@ -103,11 +109,11 @@ def rank(
     """
     check_limit(limit, RANKED_MAX)
     period, holders = Period.of(from_us, to_us), dict(_holders(view, path, where))
-    in_use = _units_in_use(view, holders)
+    in_use, private = _units_in_use(view, holders), Entrants.of(view, holders)
     is_comparable = not unit and (by is Statistic.COUNT or len(in_use - {""}) <= 1)
     as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
     for boolean in (False, True):
-        figures = _Figures(view, holders, period, boolean, counter_kind)
+        figures = _Figures(view, holders, period, boolean, counter_kind, private)
         if as_they_are:
             order = figures.first(by, limit, ascending=ascending, unit=min(in_use, default=""))
         else:
@@ -123,7 +129,7 @@ def rank(
         warnings += (samples.others_warning(twin_id, path, boolean=boolean),)
     ranked_among = partial(figures.ranked_among, order.closing)
     boolean &= order.total > 0
-    absentees = Absentees(view, path, where, period, holders, boolean, ranked_among)
+    absentees = Absentees(view, path, where, period, holders, boolean, ranked_among, private)
     unranked = absentees.find(order.total)
     warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
     bounds = (each for each in (from_us, to_us) if each is not None)
@@ -132,10 +138,20 @@ def rank(
     needs_values |= any(each.reason is UnrankedReason.NO_VALUES for each in unranked)
     if needs_values or not order.total or any(each % HOUR_US for each in bounds):
         warnings += arrivals.missing_in(view, period)
+    return _answer(figures, order._replace(warnings=warnings), unit, unranked)
+
+
+def _answer(
+    figures: "_Figures", order: _Order, unit: str, unranked: tuple[Unranked, ...]
+) -> Ranking:
+    view, period, private = figures.view, figures.period, figures.private
+    private.among(each.twin_id for each in order.entries).load_details(period)
+    lacking = gaps.of_fleet(view, private.series.values(), period)
+    warnings = order.warnings + gaps.fleet_warnings(lacking)
     ranked = tuple(_ranked(view, period, each) for each in order.entries)
     named = {each.unit for each in ranked} - {""} or {unit}
     common = "" if len(named) > 1 else min(named)
-    return Ranking(ranked, order.total, view.height, common, warnings, unranked)
+    return Ranking(ranked, order.total, view.height, common, warnings, unranked, merged(lacking))
 
 
 def latest_us(
@@ -149,6 +165,8 @@ def latest_us(
         own = rows.of(twin_id, time_us).where(Period.of(from_us, to_us).includes(time_us))
         last = own.order_by(time_us.desc()).limit(1).scalar_subquery().label("last")
         times.append(view.scalar(select(func.max(ids.add_columns(last).subquery().c.last))))
+        private = Entrants.of(view, {key: ids}).sums(Period.of(from_us, to_us))
+        times += [each.latest_us for each in private.values()]
     return max((each for each in times if each is not None), default=None)
 
 
@@ -162,7 +180,8 @@ def _holders(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select
     keys = keys_of(path)
     for index, key in enumerate(keys):
         selection = Selection.of(view, where)
-        ids = (selection if view.is_past else selection.having(Predicate(key))).ids()
+        is_unindexed = view.is_past or bindings.holders(view, key)
+        ids = (selection if is_unindexed else selection.having(Predicate(key))).ids()
         has = partial(selection.moment.has, ids.selected_columns[0])
         ids = ids.where(has([key]), *(~has([each]) for each in keys[:index]))
         yield key, select(ids.cte().prefix_with("MATERIALIZED"))
@@ -187,9 +206,28 @@ class _Figures(NamedTuple):
     period: Period
     boolean: bool
     counter_kind: CounterKind | None
+    private: Entrants
 
     def first(self, by: Statistic, limit: int, *, ascending: bool, unit: str = "") -> _Order:
         """Returns the first twins by their figures as they were recorded."""
+        private = self.private.figures(self.period, self.boolean)
+        both = public = self.stored(by, limit + len(private), ascending, unit)
+        if not private:
+            return public
+        if public.total:
+            both = self._among([*private]).stored(by, len(private), ascending, unit)
+        for each in both.entries:
+            private[each.twin_id] = buckets.joined(each.figures, private[each.twin_id])
+        series, sign = self.private.series, 1 if ascending else -1
+        entries = [_Entry(name, series[name].key, it, unit) for name, it in private.items()]
+        entries += [each for each in public.entries if each.twin_id not in private]
+        first = heapq.nsmallest(
+            limit, entries, key=lambda it: (sign * getattr(it.figures, by), it.twin_id)
+        )
+        return _Order(first, public.total - both.total + len(private))
+
+    def stored(self, by: Statistic, limit: int, ascending: bool, unit: str) -> _Order:
+        """Returns the first twins by the figures that the database has."""
         queries = [*self._statistics()]
         if not queries:
             return _Order((), 0)
@@ -234,6 +272,8 @@ class _Figures(NamedTuple):
             entries = self.first(by, limit, ascending=ascending).entries
         if is_counter:
             buckets.check_counter_samples(sum(each.figures.count for each in entries))
+            counters = self.private.among(each.twin_id for each in entries).series.values()
+            fleet.readings(self.view, counters, self.period, boolean=self.boolean)
         histories = [*self._histories(entries, is_counter=is_counter)]
         counts = Counter(entry.unit for entry, _, _ in histories)
         unit, warnings = _common_unit(counts, wanted, may_differ=is_comparable)
@@ -246,12 +286,15 @@ class _Figures(NamedTuple):
 
     def ranked_among(self, closing: frozenset[str], twin_ids: Sequence[str]) -> frozenset[str]:
         """Returns those of some twins that have a figure, and the `closing` ones."""
-        listed = typed_lookups.listed_ids(self.view, twin_ids)
+        order = self._among(twin_ids).first(Statistic.COUNT, len(twin_ids), ascending=True)
+        return closing.union(each.twin_id for each in order.entries)
+
+    def _among(self, twin_ids: Sequence[str]) -> "_Figures":
+        listed = listed_ids(self.view, twin_ids)
         holders = {
             key: ids.where(ids.selected_columns[0].in_(listed)) for key, ids in self.holders.items()
         }
-        order = self._replace(holders=holders).first(Statistic.COUNT, len(twin_ids), ascending=True)
-        return closing.union(each.twin_id for each in order.entries)
+        return self._replace(holders=holders, private=self.private.among(twin_ids))
 
     def _only_closing(self, others: set[str], limit: int) -> list[_Entry]:
         """Returns further counters whose increase ends with a reading at the period's end."""
@@ -271,7 +314,7 @@ class _Figures(NamedTuple):
             has_others = Numbers(self.view, key, self.boolean).has_others(twin_id, self.period)
             if first := self.view.scalar(ids.where(has_others).order_by(twin_id).limit(1)):
                 return str(first)
-        return None
+        return self.private.twin_with_others(self.period, self.boolean)
 
     def _statistics(self) -> Iterator[Select[*tuple[Any, ...]]]:
         """Yields queries for each twin's id, key, count, min, max and sum in a piece."""

@@ -1,7 +1,7 @@
 """One hour's samples in the order of recording, which a correction must present to the ledger."""
 
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, Final
 
 from sqlalchemy import func, tuple_
 
@@ -11,11 +11,15 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
+from twinledger.mirror.reading.private import bindings
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import samples, totals
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
+
+_ONLY_PUBLIC: Final = "The series is private. These are only its samples from before that."
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +47,12 @@ def page(
     paging = Paging.resume(view, after, ("recorded", twin_id, series, hour_us), int, int)
     hour = Period(hour_us, hour_us + HOUR_US)
     ledger = totals.of_series(view, twin_id, series, *hour)  # it also checks the reader's rights
+    if (log := Log.of(view, twin_id, SERIES_PREFIX + series)) and log.sums(hour):
+        ledger = totals.of_series(view.in_public(), twin_id, series, *hour)
+        if not ledger.totals.count:
+            detail = "order=recorded lists public samples; correcting private ones needs no file"
+            raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
+    notes = [] if bindings.find(view, twin_id, SERIES_PREFIX + series) is None else [_ONLY_PUBLIC]
     rows = Rows.logged(paging.view, SERIES_PREFIX + series)
     column = rows.table.c
     query = rows.of(twin_id, column.version, column.position, column.time_us)
@@ -58,4 +68,4 @@ def page(
         RecordedSample(row.time_us, large_values.decode(view, row.json, row.number), row.version)
         for row in listed
     ]
-    return paging.page(recorded, last)
+    return replace(paging.page(recorded, last), warnings=tuple(notes))

@@ -1,14 +1,16 @@
 """The values of one twin's series or property over time.
 
 A period includes `from_us` and excludes `to_us`; None leaves it open. A hidden series or property
-is answered like one that does not exist: without values.
+is answered like one that does not exist: without values. A private series says what it lacks.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, tzinfo
+from functools import partial
 from itertools import islice
-from typing import Any, Final
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, literal, null, select, tuple_
 
@@ -16,7 +18,7 @@ from twinledger.inputs.steps import Steps
 from twinledger.inputs.zones import zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, UNITS_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import planning_once
 from twinledger.mirror.reading.answers import (
@@ -30,6 +32,8 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
+from twinledger.mirror.reading.private import bindings, fleet, gaps, latest
+from twinledger.mirror.reading.private.log import Log, Logged
 from twinledger.mirror.reading.series import arrivals, corrections, units
 from twinledger.mirror.reading.sql import large_values, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -43,9 +47,10 @@ from twinledger.mirror.reading.sql.buckets import (
 )
 from twinledger.mirror.reading.sql.counters import CounterKind, Event
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
-from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.records import TwinRecord
 
 PAGE_MAX: Final = 10_000
@@ -93,24 +98,73 @@ def page(
 ) -> Page[Sample]:
     """Returns samples, or the values that a property was given, by time and then as recorded."""
     check_limit(limit, PAGE_MAX)
-    paging = Paging.resume(view, after, (twin_id, path, from_us, to_us), int, int, int)
-    twin = view.twin(twin_id)
+    question = (twin_id, path, from_us, to_us, *_losses(view, twin_id, path))
+    paging = Paging.resume(view, after, question, int, int, int)
+    twin, period = view.twin(twin_id), Period.of(from_us, to_us)
     key = readable_key(paging.view, twin, path)
     if key is None:
         return replace(paging.page([], None), warnings=unknown_path(view, twin, path))
-    rows = Rows.logged(paging.view, key)
+    lacking = gaps_in(paging.view, twin_id, key, period)
+    eras = units.eras_of(paging.view, twin_id, key)
+    entries = [*_public_entries(paging, twin_id, key, period, limit + 1)]
+    if log := Log.of(paging.view, twin_id, key):
+        rows = log.first(period, limit + 1, paging.position)
+        entries += [_Entry(it.cursor, it.arrival, partial(_private_sample, log, it)) for it in rows]
+        entries.sort(key=attrgetter("position"))
+    listed, last = split(entries, limit, attrgetter("position"))
+    previous_us = (paging.position or [None])[0]
+    marks = arrivals.marks(paging.view, twin_id, key, [it.arrival for it in listed], previous_us)
+    samples = [each.sample(eras, mark) for each, mark in zip(listed, marks, strict=True)]
+    result = replace(paging.page(samples, last), gaps=lacking)
+    if after:
+        return result
+    changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
+    changes += corrections.warning(view, twin_id, key, period)
+    return replace(
+        result, warnings=(*gaps.warnings(lacking), *changes, *_in_objects(view, twin, path))
+    )
+
+
+class _Entry(NamedTuple):
+    """A sample's position, its row for `arrivals.marks`, and what makes it from eras and marks."""
+
+    position: tuple[int, int, int]
+    arrival: Sequence[Any]
+    sample: Callable[[Sequence[units.Era], tuple[bool, bool]], Sample]
+
+
+def _losses(view: View, twin_id: str, path: str) -> list[int]:
+    """Returns the erased and unshared bindings, so that a list fails if it loses a part."""
+    series = bindings.find(view.at(view.newest_height), twin_id, keys_of(path)[-1])
+    return [each.begun for each in series.hidden if each.closed] if series else []
+
+
+def gaps_in(view: View, twin_id: str, key: str, period: Period) -> tuple[Gap, ...]:
+    """Returns what the reader lacks of a period, if a key is a private series.
+
+    Raises:
+        LedgerError: SERIES_IS_PRIVATE or SERIES_ERASED if that is all of it.
+    """
+    if (series := bindings.find(view, twin_id, key)) is None:
+        return ()
+    if gaps.is_closed(view, series, period) and not span_in(view, twin_id, key, period):
+        hours, time_us, _ = Numbers(view, key).source("hour")  # the mirror may have only totals
+        whole = Period.of(period.from_us, period.to_us - HOUR_US + 1)
+        if not view.row(hours.of(twin_id, time_us).where(whole.includes(time_us)).limit(1)):
+            raise gaps.refusal(view, series, period)
+    return gaps.of_series(view, series, period)
+
+
+def _public_entries(
+    paging: Paging, twin_id: str, key: str, period: Period, limit: int
+) -> Iterator[_Entry]:
+    view, rows = paging.view, Rows.logged(paging.view, key)
     table, order = rows.table, rows.order()
-    period = Period.of(from_us, to_us)
-    query = _with_values_and_authors(paging.view, rows, twin_id, key)
+    query = _with_values_and_authors(view, rows, twin_id, key)
     query = query.where(period.includes(table.c.time_us))
     if paging.position:
         start = sql_position(*paging.position[: len(order)])
         query = query.where(table.c.time_us >= paging.position[0], tuple_(*order) > start)
-    listed, last = split(
-        view.rows(query.order_by(*order).limit(limit + 1)),
-        limit,
-        lambda row: (row.time_us, row.version, row.position if is_series(key) else 0),
-    )
 
     def value_of(row: Row[Any]) -> CanonicalValue:
         if not row.large:
@@ -118,25 +172,30 @@ def page(
         whole = rows.of(twin_id, table.c.json).where(table.c.version == row.version)
         return large_values.decode(view, large_values.fetch(view, row.large, whole))
 
-    eras, previous_us = units.eras_of(paging.view, twin_id, key), (paging.position or [None])[0]
-    marks = arrivals.marks(paging.view, twin_id, key, listed, previous_us)
-    samples = [
-        Sample(
+    def sample(row: Row[Any], eras: Sequence[units.Era], marks: tuple[bool, bool]) -> Sample:
+        return Sample(
             *(row.time_us, value_of(row), row.version, tuple(row.authors.split())),
-            recorded_us=row.block_time_us,
-            late=row.block_time_us - row.time_us > arrivals.LATE_US,
-            out_of_order=out_of_order,
-            repeated=repeated,
-            unit=eras[units.index_at(eras, row.version)].unit,
+            *(row.block_time_us, row.block_time_us - row.time_us > arrivals.LATE_US, *marks),
+            unit=units.unit_at(eras, row.version),
             corrected_version=row.corrected,
         )
-        for row, (out_of_order, repeated) in zip(listed, marks, strict=True)
-    ]
-    if after:
-        return paging.page(samples, last)
-    changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
-    changes += corrections.warning(view, twin_id, key, period)
-    return replace(paging.page(samples, last), warnings=(*changes, *_in_objects(view, twin, path)))
+
+    for row in view.rows(query.order_by(*order).limit(limit)):
+        position = row.time_us, row.version, row.position if is_series(key) else 0
+        yield _Entry(position, row[:3], partial(sample, row))
+
+
+def _private_sample(
+    log: Log, row: Logged, eras: Sequence[units.Era], marks: tuple[bool, bool]
+) -> Sample:
+    value, recorded_us = latest.value_of(log.view, log.series, row), log.origin(row).block_time_us
+    return Sample(
+        *(row.time_us, value.value, 0, value.origin.authors),
+        *(recorded_us, recorded_us - row.time_us > arrivals.LATE_US, *marks),
+        unit=units.unit_at(eras, None, row.height),
+        segment_height=row.height,
+        corrected_height=value.corrected_height,
+    )
 
 
 def _with_values_and_authors(view: View, rows: Rows, twin_id: str, key: str) -> Select[Any]:
@@ -199,6 +258,7 @@ def chart(
     empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
         return replace(empty, warnings=unknown_path(view, twin, path))
+    empty = replace(empty, gaps=gaps_in(view, twin_id, key, period))
     empty = replace(empty, corrections=corrections.count_in(view, twin_id, key, period))
     result = _filled(
         empty, Numbers(view, key), period, steps, unit, counter_kind, increase=increase
@@ -208,16 +268,23 @@ def chart(
         result = _filled(empty, booleans, period, steps, unit, counter_kind, increase=increase)
     if span and not result.buckets:
         text = f"{key} of {twin_id} has values in this period, but no numbers or booleans."
-        return replace(empty, warnings=(f"{text} Leave out `every` to list them.",))
-    warnings = (*result.warnings, *arrivals.missing_in(view, period))
-    numbers = Numbers(view, key, result.boolean)
-    if span and view.scalar(select(numbers.has_others(twin_id, period))):
+        return replace(
+            empty, warnings=(*gaps.warnings(empty.gaps), f"{text} Leave out `every` to list them.")
+        )
+    warnings = (*gaps.warnings(empty.gaps), *result.warnings, *arrivals.missing_in(view, period))
+    if span and _has_others(Numbers(view, key, result.boolean), twin_id, period):
         warnings += (others_warning(twin_id, path, boolean=result.boolean),)
     if are_days and _is_cut_short(view, result, period):
         warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
     if unlisted := result.corrections - sum(each.corrections for each in result.buckets):
         warnings += (f"Buckets without values are left out, with {unlisted} of the corrections.",)
     return replace(result, warnings=(*warnings, *_in_objects(view, twin, path)))
+
+
+def _has_others(numbers: Numbers, twin_id: str, period: Period) -> bool:
+    if (log := Log.of_numbers(numbers, twin_id)) and log.has_others(period):
+        return True
+    return bool(numbers.view.scalar(select(numbers.has_others(twin_id, period))))
 
 
 def _is_cut_short(view: View, chart: Chart, period: Period) -> bool:
@@ -328,7 +395,10 @@ def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporter
     authors = {author for (text,) in view.rows(query.distinct()) for author in text.split()}
     authors |= corrections.authors_in(view, twin_id, key, period)
     more = view.row(newest.offset(REPORTS_EXAMINED).limit(1))
-    return Reporters(tuple(sorted(authors)), complete=more is None)
+    series = bindings.find(view, twin_id, key)
+    private = fleet.reporters(view, [series], period).values() if series else ()
+    authors.update(*(each.authors for each in private))
+    return Reporters(tuple(sorted(authors)), more is None and all(it.complete for it in private))
 
 
 def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
@@ -337,8 +407,10 @@ def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
     time_us = rows.table.c.time_us
     times = rows.of(twin_id, time_us).where(period.includes(time_us)).limit(1)
     ends = (times.order_by(order).scalar_subquery() for order in (time_us, time_us.desc()))
-    ((earliest_us, latest_us),) = view.rows(select(*ends))
-    return None if earliest_us is None else Span(earliest_us, latest_us)
+    known = [each for each in view.row(select(*ends)) if each is not None]
+    if (log := Log.of(view, twin_id, key)) and (sums := log.sums(period)):
+        known += sums.earliest_us, sums.latest_us
+    return Span(min(known), max(known)) if known else None
 
 
 def readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
@@ -349,8 +421,8 @@ def readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
     former = (
         key
         for key in keys
-        if span_in(view, twin.twin_id, key, corrections.ALWAYS)
-        or corrections.count_in(view, twin.twin_id, key, corrections.ALWAYS)
+        if span_in(view, twin.twin_id, key, ALWAYS)
+        or corrections.count_in(view, twin.twin_id, key, ALWAYS)
     )
     return next(present, None) or next(former, None)
 

@@ -1,10 +1,12 @@
 """The totals that the ledger keeps of a series, by the hours, days and months of UTC.
 
 Where a zone's day begins within such an hour, the samples of that part are added up instead.
+Private samples are added up too. They have no versions and no digest.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 from sqlalchemy import func, select
 
@@ -12,11 +14,14 @@ from twinledger.inputs.steps import Steps
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
+from twinledger.mirror.reading.private import gaps
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
-from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.series.range_totals import (
     PERIODS_MAX,
     Totals,
@@ -35,6 +40,7 @@ class SeriesTotals:
         periods: The months, days, hours and parts of hours that make it up, in order.
         height: The height at which they were read.
         buckets: The totals of each day, week or month, if that was asked for.
+        gaps: The parts of the period that it lacks of a private series; absent if none.
     """
 
     twin_id: str
@@ -44,6 +50,11 @@ class SeriesTotals:
     height: int
     buckets: tuple[Totals, ...] = ()
     warnings: tuple[str, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return sparse_json(self)
 
 
 def of_series(
@@ -63,14 +74,31 @@ def of_series(
         detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     period = Period(from_us, to_us)
+    lacking = samples.gaps_in(view, twin_id, SERIES_PREFIX + series, period)
     ranges = _ranges(period, steps) if steps else []
     parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
     buckets = tuple(combined([*_parts(view, twin_id, series, each)]) for each in ranges)
+    if log := Log.of(view, twin_id, SERIES_PREFIX + series):
+        parts, buckets = (tuple(_with_private(log, each, period)) for each in (parts, buckets))
     whole = combined(parts)
-    texts = warnings(view, twin_id, series, whole)
+    texts = gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
     if any(time_us % HOUR_US for each in (period, *ranges) for time_us in each):
         texts += arrivals.missing_in(view, period)
-    return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts)
+    return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts, lacking)
+
+
+def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator[Totals]:
+    """Yields the totals of a period's parts with their private samples."""
+    rows = log.between([each.from_us for each in parts], period) if parts else ()
+    figures = {row[0]: (*row[1:5], row[5] or 0.0) for row in rows}
+    for each in parts:
+        changes = log.changes(Period(each.from_us, each.to_us))
+        private = replace(
+            Totals(each.from_us, each.to_us, *figures.get(each.from_us, ())),
+            corrections=len(changes),
+            revisions=len({(it.time_us // HOUR_US, it.slot, it.segment) for it in changes}),
+        )
+        yield combined([each, private]) if private.count or changes else each
 
 
 def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str, ...]:
@@ -84,7 +112,11 @@ def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str,
         return (f"{text} /samples with `every` also adds up booleans.",)
     eras = units.eras_of(view, twin_id, key)
     result = "totals are of the numbers as they were recorded; /samples with `every` converts them"
-    return units.change_warning(twin_id, eras[units.index_at(eras, whole.first_version) :], result)
+    first = units.index_at(eras, whole.first_version)
+    if not whole.first_version:  # it has private samples
+        period = Period(whole.from_us, whole.to_us)
+        first = eras.index(units.eras_in(Numbers(view, key), twin_id, eras, period)[0])
+    return units.change_warning(twin_id, eras[first:], result)
 
 
 def _ranges(period: Period, steps: Steps) -> list[Period]:

@@ -16,6 +16,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
 
@@ -67,14 +68,23 @@ def as_written(view: View, values: Mapping[str, Value]) -> dict[str, Value]:
     for key in {each.key for each in values.values() if each.unit}:
         twin_ids = [twin_id for twin_id, each in values.items() if each.unit and each.key == key]
         for twin_id, eras in eras_by_twin(view, twin_ids, key).items():
-            if len(eras) > 1 and (version := values[twin_id].version) is not None:
-                result[twin_id] = replace(values[twin_id], unit=eras[index_at(eras, version)].unit)
+            value = values[twin_id]
+            if len(eras) > 1 and (value.version is not None or value.segment_height):
+                unit = unit_at(eras, value.version, value.segment_height)
+                result[twin_id] = replace(value, unit=unit)
     return result
 
 
 def index_at(eras: Sequence[Era], number: int, field: str = "version") -> int:
     """Returns which era a version, or a height, lies in."""
     return max(0, bisect_right(eras, number, key=attrgetter(field)) - 1)
+
+
+def unit_at(eras: Sequence[Era], version: int | None, segment_height: int = 0) -> str:
+    """Returns a value's unit. A private sample has that of the model before its block."""
+    if segment_height:
+        return eras[index_at(eras, segment_height - 1, "height")].unit
+    return eras[index_at(eras, version or 0)].unit
 
 
 def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period) -> Sequence[Era]:
@@ -84,8 +94,10 @@ def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period)
     rows, _ = numbers.logged()
     version, within = rows.table.c.version, period.includes(rows.table.c.time_us)
     query = rows.of(twin_id, func.min(version), func.max(version)).where(within)
-    first, last = numbers.view.row(query)
-    return eras[-1:] if first is None else eras[index_at(eras, first) : index_at(eras, last) + 1]
+    used = [index_at(eras, each) for each in numbers.view.row(query) if each is not None]
+    if log := Log.of_numbers(numbers, twin_id):
+        used += [index_at(eras, log.model_version(each)) for each in log.heights(period)]
+    return eras[min(used) : max(used) + 1] if used else eras[-1:]
 
 
 def versions_of(eras: Sequence[Era], used: Sequence[Era]) -> range:

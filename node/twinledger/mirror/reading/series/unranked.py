@@ -22,9 +22,11 @@ from twinledger.mirror.reading.answers import (
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter, keys_of
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.private.rankings import Entrants
 from twinledger.mirror.reading.series import corrections
-from twinledger.mirror.reading.sql import rights, sample_values, typed_lookups
+from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.selecting import Selection
@@ -74,6 +76,7 @@ class Absentees(NamedTuple):
     holders: Mapping[str, Select[Any]]
     boolean: bool
     ranked_among: Callable[[Sequence[str]], Collection[str]]
+    private: Entrants
 
     def find(self, ranked: int) -> tuple[Unranked, ...]:
         """Returns the twins without a figure, given the number of those that have one."""
@@ -143,18 +146,22 @@ class Absentees(NamedTuple):
             )
 
     def _of_holders(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
+        for reason, twin_ids in self.private.absentees(self.period, self.boolean).items():
+            yield reason, sorted(twin_ids)[: COUNTED_MAX + 1]
         for key, ids in self.holders.items():
             (twin_id,) = ids.selected_columns
             counted, _ = Numbers(self.view, key, self.boolean).logged()
             has_values = self._has(Rows.logged(self.view, key), twin_id)
             uncounted = ~self._has(counted, twin_id)
+            private = [*self.private.series]
+            public = [twin_id.not_in(listed_ids(self.view, private))] if private else []
             for series in () if is_series(key) else filter(is_series, self.holders):
                 yield (
                     UnrankedReason.SHADOWED,
                     self._first(ids, uncounted, self._had(series, twin_id)),
                 )
             yield UnrankedReason.NO_NUMBERS, self._first(ids, has_values, uncounted)
-            yield UnrankedReason.NO_VALUES, self._first(ids, ~has_values)
+            yield UnrankedReason.NO_VALUES, self._first(ids, ~has_values, *public)
 
     def _of_others(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
         """Yields the twins that lack the path now, and those whose samples were withdrawn."""
@@ -169,7 +176,7 @@ class Absentees(NamedTuple):
         if not is_chosen:
             expected = self._lacking(replace(selection, models=frozenset(self._kinds(selection))))
         # Only these are examined: a few pumps may be ranked among a million other twins.
-        ids = typed_lookups.listed_ids(view, sorted({*others, *expected}))
+        ids = listed_ids(view, sorted({*others, *expected}))
         (twin_id,) = ids.selected_columns
         content = alias(schema.contents, "unranked").c
         private = select(content.path).where(

@@ -5,13 +5,15 @@ its ends, so it is exact wherever it begins. Its first and last number are a ste
 Only a counter's increase needs every sample.
 """
 
+import heapq
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import cache, partial
-from itertools import chain
+from itertools import chain, groupby
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
@@ -21,6 +23,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading.answers import Bucket
+from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, CounterKind, Event, exact
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
@@ -58,6 +61,45 @@ def buckets_of(
     numbers: Numbers, twin_id: str, period: Period, around: Callable[[int], tuple[int, int]]
 ) -> Iterator[Bucket]:
     """Yields the buckets that have numbers; `around` returns the ends of a time's bucket."""
+    public, log = (
+        _public_buckets(numbers, twin_id, period, around),
+        Log.of_numbers(numbers, twin_id),
+    )
+    if log is None:
+        yield from public
+        return
+    start = attrgetter("from_us")
+    for _, group in groupby(heapq.merge(public, log.buckets(period, around), key=start), start):
+        bucket, *private = group
+        yield _with_private(numbers, log, period, bucket, *private) if private else bucket
+
+
+def joined(one: Bucket, other: Bucket) -> Bucket:
+    """Returns a bucket with the count, min, max, sum and mean of two."""
+    count, total = one.count + other.count, one.sum + other.sum
+    extremes = min(one.min, other.min), max(one.max, other.max)
+    return Bucket(one.from_us, one.to_us, count, *extremes, total, total / count)
+
+
+def _with_private(
+    numbers: Numbers, log: Log, period: Period, public: Bucket, private: Bucket
+) -> Bucket:
+    """Returns a bucket that has both kinds of samples."""
+    part = Period(max(public.from_us, period.from_us), min(public.to_us, period.to_us))
+    rows, _ = numbers.logged()
+    time_us = rows.table.c.time_us
+    query = rows.of(log.series.twin_id, func.min(time_us), func.max(time_us))
+    first_us, last_us = numbers.view.row(query.where(part.includes(time_us)))
+    if first_us is None:  # the mirror has only their totals
+        return joined(public, private)
+    first = private if log.first(Period(part.from_us, first_us), 1) else public
+    last = private if log.first(Period(last_us, part.to_us), 1) else public
+    return replace(joined(public, private), first=first.first, last=last.last)
+
+
+def _public_buckets(
+    numbers: Numbers, twin_id: str, period: Period, around: Callable[[int], tuple[int, int]]
+) -> Iterator[Bucket]:
     totals, execute = numbers.have_totals(twin_id), numbers.view.connection.execute
     # Where blocks are missing, an hour may have totals but no samples.
     from_us, to_us = around(0)
@@ -124,11 +166,18 @@ def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
     time_us = rows.table.c.time_us
     earlier = rows.of(twin_id, time_us).where(time_us < counted.from_us)
     previous_us = numbers.view.scalar(earlier.order_by(time_us.desc()).limit(1))
+    if log := Log.of_numbers(numbers, twin_id):
+        check_counter_samples(sums.numbers if (sums := log.sums(period)) else 0)
+        times_us = log.readings(period).times_us
+        if index := bisect_left(times_us, counted.from_us):
+            previous_us = max(previous_us or 0, times_us[index - 1])
     return Period(period.from_us if previous_us is None else previous_us, counted.to_us)
 
 
 def has_numbers(numbers: Numbers, twin_id: str, period: Period) -> bool:
     """Returns whether the mirror has any of a twin's numbers in a period."""
+    if (log := Log.of_numbers(numbers, twin_id)) and (sums := log.sums(period)) and sums.numbers:
+        return True
     rows, _ = numbers.logged()
     time_us = rows.table.c.time_us
     query = rows.of(twin_id, time_us).where(period.includes(time_us))
@@ -175,6 +224,10 @@ def with_increases(
     count = sum(each.count for each in buckets)
     check_counter_samples(count)
     times_us, readings = _readings(numbers, twin_id, reach, is_long=count > _BATCH)
+    if log := Log.of_numbers(numbers, twin_id):
+        by_time = dict(chain(zip(times_us, readings, strict=True), _private(log, period, reach)))
+        times_us = sorted(by_time)
+        readings = [by_time[each] for each in times_us]
     first, end = (bisect_left(times_us, each) for each in reach.period)
     if first == end:
         return [*buckets], Doubts()
@@ -229,6 +282,20 @@ def _readings(
                 times_us.append(at_us)
                 readings.append(reading)
     return times_us, readings
+
+
+def _private(log: Log, period: Period, reach: Reach) -> Iterator[tuple[int, float]]:
+    """Yields what `_readings` returns, for private samples."""
+
+    @cache
+    def scaling(height: int) -> tuple[float, float] | None:
+        version = log.model_version(height)
+        change = [SAME, *(each for since, each in log.conversions if since <= version)][-1]
+        return (float(change.factor), float(change.offset)) if version in reach.versions else None
+
+    for time_us, number, height in zip(*log.readings(period), strict=True):
+        if line := scaling(height):
+            yield time_us, number * line[0] + line[1]
 
 
 def _explained(

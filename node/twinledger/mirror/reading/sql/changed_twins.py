@@ -13,13 +13,14 @@ from sqlalchemy import FromClause, Select, and_, case, or_, select, true
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.connecting import refuse_when_late, streamed
-from twinledger.mirror.database.deriving.typed_values import Item, Kind, items_of
+from twinledger.mirror.database.deriving.typed_values import Item, items_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.filtering.predicates import Predicate
+from twinledger.mirror.reading.private import latest
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment
-from twinledger.mirror.reading.sql.typed_lookups import below, sources_of
+from twinledger.mirror.reading.sql.typed_lookups import below, key_of, masked, sources_of
 from twinledger.mirror.reading.view import View
 
 _JSON: Final = attrgetter("c.json")
@@ -33,6 +34,8 @@ class ChangedTwin(NamedTuple):
     items: dict[str, Sequence[Item]]
     split: Collection[str]
     """The objects that were asked for, and that it had field by field."""
+    private: Collection[str] = ()
+    """The paths whose values are private."""
 
     def meets(self, predicate: Predicate) -> bool:
         """Returns what `typed_lookups.holds` says of a twin that has not changed."""
@@ -44,10 +47,9 @@ class ChangedTwin(NamedTuple):
         return bool(items) and passes != negated
 
     def sort_key(self, path: str) -> str:
-        """Returns the sort key of a value; that of a list if there is not exactly one."""
-        items = self.items[path]
-        is_single = len(items) == 1 and not items[0].position
-        return items[0].value.sort_key if is_single else Kind.LIST.value
+        """Returns the sort key of a value, as `typed_lookups.sort_key` does."""
+        key = key_of(self.items[path])
+        return masked(key) if path in self.private else key
 
 
 def ids(view: View) -> Select[Any]:
@@ -80,11 +82,18 @@ def read(
         if is_series(key):
             columns["number", key] = moment.value(twin_id, [key], attrgetter("c.number"))
 
-    def items(path: str, cells: dict[tuple[str, str], Any]) -> Sequence[Item]:
+    superseding = {key: latest.items(view, key) for each in sources.values() for key, _ in each}
+
+    def items(
+        name: str, path: str, cells: dict[tuple[str, str], Any], private: set[str]
+    ) -> Sequence[Item]:
         for key, field in sources[path]:
             stored = cells.get(("number", key)), cells["json", key]
             every = () if stored == (None, None) else items_of(key, values.sample_of(*stored))
-            if chosen := [each for each in every if each.field == field]:
+            if chosen := [
+                each for each in superseding[key].get(name, every) if each.field == field
+            ]:
+                private.update([path] if name in superseding[key] else [])
                 return chosen
         return ()
 
@@ -93,7 +102,9 @@ def read(
         for name, model, *rest in rows:
             cells = dict(zip(columns, rest, strict=True))
             split = [path for path in objects if cells["split", path]]
-            yield ChangedTwin(name, model, {path: items(path, cells) for path in paths}, split)
+            private = set[str]()
+            own = {path: items(name, path, cells, private) for path in paths}
+            yield ChangedTwin(name, model, own, split, private)
 
 
 def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:

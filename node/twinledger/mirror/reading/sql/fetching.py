@@ -8,6 +8,7 @@ from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value, is_series
+from twinledger.mirror.reading.private import bindings, latest
 from twinledger.mirror.reading.sql import large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows, original_version
@@ -26,6 +27,8 @@ def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, V
     table, of_key, _ = Rows.present_at(moment.view, key)
     where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
     fetch = last_samples if is_series(key) else current_properties
+    if private := bindings.among(moment.view, key, ids):
+        return dict(latest.merged(moment, private, fetch(moment, table, where)))
     return dict(fetch(moment, table, where))
 
 

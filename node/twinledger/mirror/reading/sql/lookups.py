@@ -13,6 +13,7 @@ from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, sel
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.private import bindings
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
@@ -131,8 +132,15 @@ class Moment:
         return case((self.has(twin_id, keys[:1]), first), else_=self.value(twin_id, keys[1:], pick))
 
     def has(self, twin_id: Sql, keys: Sequence[str]) -> Sql:
-        """Returns the condition that a twin has a readable value at any of some keys."""
-        return self.value(twin_id, keys, lambda table: table.c.height).is_not(None)
+        """Returns the condition that a twin has a readable value, or a private series, at a key."""
+        private = (
+            and_(
+                bindings.is_private(self.view, twin_id, key), rights.reads(self.view, twin_id, key)
+            )
+            for key in keys
+            if bindings.may_be_private(self.view, key)
+        )
+        return or_(self.value(twin_id, keys, lambda table: table.c.height).is_not(None), *private)
 
     def field(self, twin_id: Sql, name: str) -> Sql:
         """Returns a twin's `model`, `owner` or `retired`; NULL before its creation."""

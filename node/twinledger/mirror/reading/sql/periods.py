@@ -45,6 +45,9 @@ class Period(NamedTuple):
         return and_(time_us >= self.from_us, time_us < self.to_us)
 
 
+ALWAYS: Final = Period.of(None, None)
+
+
 class Source(NamedTuple):
     """Rows of one key, their time, and their count, min, max and sum of numbers."""
 

@@ -14,6 +14,7 @@ from twinledger.mirror.database.deriving.typed_values import Item, Kind, fold
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql import changed_twins, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 
@@ -28,7 +29,7 @@ def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:
     if moment.from_history:
         search = partial(changed_twins.holders, view, partial(_is_in_item, word))
         holders = view.once(("word", word, view.height), search)
-        in_value: Sql = twin_id.in_(typed_lookups.listed_ids(view, holders))
+        in_value: Sql = twin_id.in_(listed_ids(view, holders))
     else:
         in_value = typed_lookups.has_row(view, twin_id, partial(_is_in_row, word))
     return or_(is_in_name(view, twin_id, word), in_value)
@@ -49,8 +50,8 @@ def is_in_name(view: View, twin_id: Sql, word: str) -> Sql:
         return in_id
     named, others = view.once(("name", word), partial(_escaped_twins, view, word))
     if others:
-        in_id = and_(in_id, twin_id.not_in(typed_lookups.listed_ids(view, others)))
-    return or_(in_id, twin_id.in_(typed_lookups.listed_ids(view, named))) if named else in_id
+        in_id = and_(in_id, twin_id.not_in(listed_ids(view, others)))
+    return or_(in_id, twin_id.in_(listed_ids(view, named))) if named else in_id
 
 
 def _escaped_twins(view: View, word: str) -> tuple[list[str], list[str]]:
@@ -79,7 +80,7 @@ def candidates(view: View, word: str, few: int) -> Select[Any] | None:
         select(table.c.twin_id).where(_is_in_row(word, table)),
     )
     rows = view.once(("word", word), lambda: view.rows(query.limit(few)))
-    return typed_lookups.listed_ids(view, [each for (each,) in rows]) if len(rows) < few else None
+    return listed_ids(view, [each for (each,) in rows]) if len(rows) < few else None
 
 
 def _is_in_row(word: str, table: FromClause) -> Sql:

@@ -34,6 +34,7 @@ from twinledger.mirror.reading.filtering.predicates import Predicate, predicate_
 from twinledger.mirror.reading.sql import changed_twins, rights, search_words, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.changed_twins import ChangedTwin
+from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 
@@ -145,7 +146,7 @@ class Selection:
         if moment.from_history and not self.changed and (self.predicates or self.where.words):
             return or_(*(part.includes(twin_id) for part in self.parts))
         if self.changed and self.predicates:
-            return twin_id.in_(typed_lookups.listed_ids(view, self._past_ids))
+            return twin_id.in_(listed_ids(view, self._past_ids))
         tests = [search_words.is_in_id(view, twin_id, part) for part in self.where.id_parts]
         tests += [search_words.is_in_name(view, twin_id, part) for part in self.where.name_parts]
         tests += [moment.field(twin_id, name).in_(wanted) for name, wanted in self._fields()]
@@ -164,7 +165,7 @@ class Selection:
         view, plain = self.view, replace(self, predicates=())
         candidates = changed_twins.ids(view)
         if self.within is not None:
-            candidates = typed_lookups.listed_ids(view, self.within)
+            candidates = listed_ids(view, self.within)
         wanted = [*paths, *(each.path for each in self.predicates)]
         objects = [each.path for each in self.predicates if not each.comparisons]
         with closing(
@@ -177,7 +178,7 @@ class Selection:
         if self.changed:
             return changed_twins.ids(self.view)
         if self.within is not None:
-            return typed_lookups.listed_ids(self.view, self.within)
+            return listed_ids(self.view, self.within)
         best, twin = None, alias(schema.twins, "narrowest")
         by_field = [
             select(twin.c.twin_id).where(twin.c[name].in_(wanted))

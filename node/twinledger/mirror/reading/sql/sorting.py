@@ -3,6 +3,9 @@
 Sorted by a value, a list has a stage for each kind that has an order: numbers, times, truth values
 and texts. All other twins follow. Ties go by id, in the direction of the list. Numbers in several
 units are searched unit by unit, and merged by their converted values.
+
+Private values are sorted in Python, and merged with the others. Their positions hold no value,
+since a position goes into a cursor, and from there into statements.
 """
 
 import heapq
@@ -10,6 +13,7 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, case, func, select, true, tuple_
@@ -24,6 +28,7 @@ from twinledger.mirror.reading.filtering.predicates import Comparison
 from twinledger.mirror.reading.sql import rights, selecting, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.selecting import Ids, Selection
+from twinledger.mirror.reading.sql.typed_lookups import PRIVATE_KEY
 from twinledger.mirror.reading.view import View
 
 FEW_TO_SORT: Final = 3_000
@@ -61,8 +66,72 @@ def following(
         detail = f"twins are sorted by id or by a path; a property is reported/{path}"
         raise LedgerError(Code.BAD_FILTER, detail)
     search = _Search(Selection.of(view, where), None if path == "id" else path, descending)
-    result = list[Position]()
-    for stage in (*ORDERED_KINDS, UNORDERED) if path != "id" else (UNORDERED,):
+    private = _private_positions(search.selection, path) if search.path else {}
+    if private or (after and after.key.startswith(PRIVATE_KEY)):
+        return _with_private(search, private, after, limit)
+    return _stored(search, after, limit)
+
+
+def _private_positions(selection: Selection, path: str) -> dict[str, Position]:
+    """Returns the selected twins whose value at a path is private, and has an order."""
+    view, twin_ids, result = selection.view, set[str](), dict[str, Position]()
+    sources = typed_lookups.in_use(view, path)
+    if not any(typed_lookups.private_items(view, each) for each in sources):
+        return {}
+    for part in selection.parts:
+        if part.changed:
+            twin_ids |= {
+                t.twin_id for t in part.past_twins(path) if t.sort_key(path) == PRIVATE_KEY
+            }
+        else:
+            ids = part.ids()
+            key = typed_lookups.sort_key(view, ids.selected_columns[0], sources)
+            twin_ids.update(each for (each,) in view.rows(ids.where(key == PRIVATE_KEY)))
+    units = selection.units(path)
+    unit_of = {model: unit for unit, models in units.items() for model in models}
+    for source in reversed(sources):
+        models = typed_lookups.private_models(view, source) if units else {}
+        for twin_id, items in typed_lookups.private_items(view, source).items():
+            if twin_id in twin_ids:
+                unit = unit_of.get(models[twin_id], next(iter(units))) if units else ""
+                result[twin_id] = Position(typed_lookups.key_of(items), twin_id, unit)
+    return result
+
+
+def _with_private(
+    search: "_Search", private: dict[str, Position], after: Position | None, limit: int
+) -> list[Position]:
+    """Returns the next twins. A private one's position holds that of the last other one."""
+    public = after
+    if after and after.key.startswith(PRIVATE_KEY):
+        if after.twin_id not in private:
+            raise LedgerError(Code.BAD_CURSOR, "the private value at which it stands is gone")
+        twin_id, _, unit = after.unit.partition(" ")
+        public = Position(after.key[1:], twin_id, unit) if twin_id else None
+        after = private[after.twin_id]
+    changes = _conversions(search.path, search.selection.units(search.path or ""))
+    sign, first = (-1, heapq.nlargest) if search.descending else (1, heapq.nsmallest)
+
+    def order(position: Position) -> tuple[Any, ...]:
+        is_converted = changes and position.key.startswith(Kind.NUMBER)
+        within = _converted(changes, position) if is_converted else position[:2]
+        return sign * ord(position.key[:1] or PRIVATE_KEY), *within
+
+    start, result = after and order(after), []
+    rest = (it for it in private.values() if not start or search.beyond(order(it), start))
+    for each in first(limit, [*_stored(search, public, limit), *rest], key=order):
+        if each.twin_id in private:
+            key, twin_id, unit = public or ("", "", "")
+            result.append(Position(PRIVATE_KEY + key, each.twin_id, f"{twin_id} {unit}"))
+        else:
+            result.append(public := each)
+    return result
+
+
+def _stored(search: "_Search", after: Position | None, limit: int) -> list[Position]:
+    """Returns the next twins, without those that have a `PRIVATE_KEY`."""
+    path, result = search.path or "", list[Position]()
+    for stage in (*ORDERED_KINDS, UNORDERED) if search.path is not None else (UNORDERED,):
         room = limit - len(result)
         if room and (after is None or stage >= after.key[:1]):
             start = after if after and after.key.startswith(stage) else None
@@ -78,19 +147,8 @@ def _across_units(
 ) -> list[Position]:
     """Returns the next twins with numbers. Those without a unit count as of the first one."""
     base, *others = units
-    changes = {base: SAME}
-    for unit in others:
-        if (change := conversion(unit, base)) is None:
-            detail = f"{search.path} is in {base} and in {unit}, which have no common order"
-            raise LedgerError(Code.UNIT_MISMATCH, detail)
-        changes[unit] = change
-
-    def order(position: Position) -> tuple[Fraction, str]:
-        try:
-            return changes[position.unit].exact(number_of(position.key)), position.twin_id
-        except (KeyError, ValueError, OverflowError):
-            raise LedgerError(Code.BAD_CURSOR) from None
-
+    changes = _conversions(search.path, units)
+    order = partial(_converted, changes)
     groups = {unit: replace(search.selection, models=units[unit]) for unit in others}
     rest = frozenset(model for unit in others for model in units[unit])
     merged = list[Position]()
@@ -99,6 +157,25 @@ def _across_units(
         positions = replace(search, selection=group).run(Kind.NUMBER, start, limit)
         merged += [each._replace(unit=unit) for each in positions]
     return sorted(merged, key=order, reverse=search.descending)[:limit]
+
+
+def _conversions(path: str | None, units: Iterable[str]) -> dict[str, Conversion]:
+    """Returns the conversion of each unit to the first, or raises UNIT_MISMATCH."""
+    changes = dict[str, Conversion]()
+    for unit in units:
+        base = next(iter(changes), unit)
+        if (change := SAME if unit == base else conversion(unit, base)) is None:
+            detail = f"{path} is in {base} and in {unit}, which have no common order"
+            raise LedgerError(Code.UNIT_MISMATCH, detail)
+        changes[unit] = change
+    return changes
+
+
+def _converted(changes: dict[str, Conversion], position: Position) -> tuple[Fraction, str]:
+    try:
+        return changes[position.unit].exact(number_of(position.key)), position.twin_id
+    except (KeyError, ValueError, OverflowError):
+        raise LedgerError(Code.BAD_CURSOR) from None
 
 
 def _position_in(change: Conversion, converted: Fraction, twin_id: str) -> Position:
@@ -143,7 +220,7 @@ class _Search:
             key, twin_id = query.selected_columns
             tests = [key >= low, key < high]
             if after is not None:
-                tests.insert(0, self._beyond(tuple_(key, twin_id), after[:2]))
+                tests.insert(0, self.beyond(tuple_(key, twin_id), after[:2]))
             result += [Position(row[0], row[1]) for row in self._first(query.where(*tests), limit)]
         return result
 
@@ -175,7 +252,7 @@ class _Search:
     def _in_the_past(self, path: str, stage: str, after: Position | None) -> Iterator[Position]:
         for twin in self.selection.past_twins(path):
             pair = twin.sort_key(path), twin.twin_id
-            if pair[0].startswith(stage) and (after is None or self._beyond(pair, after[:2])):
+            if pair[0].startswith(stage) and (after is None or self.beyond(pair, after[:2])):
                 yield Position(*pair)
 
     def _by_value(self, path: str, kind: Kind) -> Iterator[Select[Any, Any]]:
@@ -197,6 +274,7 @@ class _Search:
             yield select(table.c.sort_key, twin_id).where(
                 source.rows(table),
                 table.c.position == 0,
+                typed_lookups.is_public(view, twin_id, source),
                 selection.includes(twin_id),
                 rights.reads(view, twin_id, source.key),
                 typed_lookups.sort_key(view, twin_id, preferred[:index]).is_(None),
@@ -240,7 +318,7 @@ class _Search:
             border = selection.view.scalar(self._ordered(ahead).offset(WALK).limit(1))
         if border is None:
             return self._ids(query.where(rest), limit)
-        ids = self._ids(query.where(rest, ~self._beyond(twin_id, border)), limit)
+        ids = self._ids(query.where(rest, ~self.beyond(twin_id, border)), limit)
         # Ids often tell the kind of a twin, so even many matches can all lie far ahead.
         if len(ids) < limit and (start := self._start(supersets, border)) is not None:
             onwards = twin_id <= start if self.descending else twin_id >= start
@@ -254,7 +332,7 @@ class _Search:
             twin_id = superset.subquery().c.twin_id
             # As a WHERE, the border could lead the database to walk the primary key instead.
             nearest = (func.max if self.descending else func.min)(
-                case((self._beyond(twin_id, border), twin_id))
+                case((self.beyond(twin_id, border), twin_id))
             )
             start = self.selection.view.scalar(select(nearest))
             if start is None:
@@ -271,13 +349,14 @@ class _Search:
         return [func.coalesce(key, UNORDERED) >= UNORDERED]
 
     def _after(self, twin_id: Sql, after: str | None) -> Sql:
-        result: Sql = true() if after is None else self._beyond(twin_id, after)
+        result: Sql = true() if after is None else self.beyond(twin_id, after)
         return result
 
     def _ids(self, query: Select[Any], limit: int) -> list[str]:
         return [twin_id for (twin_id,) in self._first(query, limit)]
 
-    def _beyond(self, left: Any, right: object) -> Any:
+    def beyond(self, left: Any, right: object) -> Any:
+        """Returns whether one thing follows another in the list's direction."""
         return left < right if self.descending else left > right
 
     def _ordered(self, query: Select[Any]) -> Select[Any]:

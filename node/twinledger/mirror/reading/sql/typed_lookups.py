@@ -1,7 +1,9 @@
-"""SQL over `typed_values`, which has the newest values of all twins in a form to compare."""
+"""SQL over `typed_values`, which has the newest values of all twins in a form to compare.
 
-import json
-from collections.abc import Iterable, Iterator, Sequence
+The last samples of private series are compared in Python. The database gets only the twins' ids.
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -10,32 +12,33 @@ from sqlalchemy import (
     Select,
     and_,
     case,
-    cast,
     false,
     func,
     null,
     or_,
     select,
+    true,
     tuple_,
-    type_coerce,
 )
-from sqlalchemy.dialects.postgresql import JSON
 
 from twinledger.ledger.escapes import segment_name
 from twinledger.mirror.database import bulk, schema
-from twinledger.mirror.database.connecting import is_sqlite
-from twinledger.mirror.database.deriving.typed_values import Kind
+from twinledger.mirror.database.deriving.typed_values import ORDERED_KINDS, Item, Kind
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.filtering.filters import Operator, keys_of
 from twinledger.mirror.reading.filtering.predicates import ORDERINGS, Comparison, Predicate
+from twinledger.mirror.reading.private import latest
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment, Pick
 from twinledger.mirror.reading.view import View
 
 _NEXT_KIND: Final = """SELECT sort_key FROM typed_values
     WHERE key = ? AND field = ? AND sort_key >= ? ORDER BY sort_key LIMIT 1"""
 _ANY_KEY: Final = "SELECT key FROM typed_values WHERE key > ? AND key < ? ORDER BY key LIMIT 1"
+PRIVATE_KEY: Final = "0"
+"""Stands for the sort key of a private value that has an order. It is of no `Kind`."""
 
 
 class Source(NamedTuple):
@@ -63,7 +66,44 @@ def sources_of(path: str) -> list[Source]:
     return result
 
 
+def private_items(view: View, source: Source) -> dict[str, list[Item]]:
+    """Returns the readable private values at a source, by twin."""
+
+    def load() -> dict[str, list[Item]]:
+        return {
+            twin_id: own
+            for twin_id, items in latest.items(view, source.key).items()
+            if (own := [each for each in items if each.field == source.field])
+        }
+
+    return view.once((private_items, source, view.height), load)
+
+
 def in_use(view: View, path: str) -> dict[Source, list[Kind]]:
+    """Returns `stored`, and the sources and kinds of the private values that the reader gets."""
+    public = stored(view, path)
+    if not view.has_private_series:
+        return public
+
+    def kinds(source: Source) -> list[Kind]:
+        private = {
+            it.value.sort_key[0] for own in private_items(view, source).values() for it in own
+        }
+        return sorted({*public.get(source, ()), *map(Kind, private)})
+
+    every = {
+        it: view.once((in_use, it, view.height), partial(kinds, it)) for it in sources_of(path)
+    }
+    return {source: used for source, used in every.items() if used}
+
+
+def is_public(view: View, twin_id: Sql, source: Source) -> Sql:
+    """Returns the condition that no private series has superseded a twin's rows at a source."""
+    superseded = latest.items(view, source.key) if stored(view, source.key) else ()
+    return twin_id.not_in(listed_ids(view, [*superseded])) if superseded else true()
+
+
+def stored(view: View, path: str) -> dict[Source, list[Kind]]:
     """Returns the sources of a path that have rows, each with their kinds. It ignores rights."""
 
     def kinds(source: Source) -> list[Kind]:
@@ -90,14 +130,28 @@ def below(key: Sql, path: str) -> Sql:
     return false() if is_series(outer) else and_(key > f"{outer}/", key < f"{outer}0")
 
 
-def greatest(view: View, twin_id: Sql, sources: Iterable[Source], pick: Pick) -> Sql:
-    """Returns the greatest `pick` among the rows of a twin's first readable source, or NULL."""
+def greatest(
+    view: View,
+    twin_id: Sql,
+    sources: Iterable[Source],
+    pick: Pick,
+    private: Callable[[Source], Mapping[Any, list[str]]],
+) -> Sql:
+    """Returns the greatest `pick` among the rows of a twin's first readable source, or NULL.
+
+    `private` returns the twins with private values at a source, by what `pick` would be.
+    """
     table, lookups = alias(schema.typed_values, "lookup"), list[Sql]()
     for source in sources:
         query = select(func.max(pick(table))).where(table.c.twin_id == twin_id, source.rows(table))
         lookup: Sql = query.correlate_except(table).scalar_subquery()
         if not view.visibility.whole:
             lookup = case((rights.reads(view, twin_id, source.key), lookup))
+        if latest.items(view, source.key):
+            known = (
+                (twin_id.in_(listed_ids(view, ids)), it) for it, ids in private(source).items()
+            )
+            lookup = case(*known, (is_public(view, twin_id, source), lookup))
         lookups.append(lookup)
     return func.coalesce(*lookups) if len(lookups) > 1 else next(iter(lookups), null())
 
@@ -108,7 +162,59 @@ def sort_key(view: View, twin_id: Sql, sources: Iterable[Source]) -> Sql:
     def pick(table: FromClause) -> Sql:
         return case((table.c.position == 0, table.c.sort_key), else_=Kind.LIST.value)
 
-    return greatest(view, twin_id, sources, pick)
+    def private(source: Source) -> dict[str, list[str]]:
+        return _grouped(view, source, sort_key, lambda _, items: masked(key_of(items)))
+
+    return greatest(view, twin_id, sources, pick, private)
+
+
+def key_of(items: Sequence[Item]) -> str:
+    """Returns the sort key of a value's items; that of a list if there is not exactly one."""
+    is_single = len(items) == 1 and not items[0].position
+    return items[0].value.sort_key if is_single else Kind.LIST.value
+
+
+def masked(key: str) -> str:
+    """Returns what stands for the sort key of a private value."""
+    return PRIVATE_KEY if key.startswith(ORDERED_KINDS) else Kind.LIST.value
+
+
+def _grouped(
+    view: View, source: Source, question: Hashable, judge: Callable[[str, list[Item]], Any]
+) -> dict[Any, list[str]]:
+    """Returns the twins with private values at a source, by ``judge(twin_id, items)``."""
+
+    def load() -> dict[Any, list[str]]:
+        result = dict[Any, list[str]]()
+        for twin_id, items in private_items(view, source).items():
+            result.setdefault(judge(twin_id, items), []).append(twin_id)
+        return result
+
+    return view.once((_grouped, source, question, view.height), load)
+
+
+def _verdicts(
+    view: View, comparisons: Sequence[Comparison], source: Source
+) -> dict[int, list[str]]:
+    """Returns the twins whose private values pass a comparison under 1, and the others under 0."""
+    models = private_models(view, source) if any(each.models for each in comparisons) else {}
+
+    def judge(twin_id: str, items: list[Item]) -> int:
+        model = models.get(twin_id, "")
+        return int(any(each.passes(item, model) for each in comparisons for item in items))
+
+    return _grouped(view, source, tuple(comparisons), judge)
+
+
+def private_models(view: View, source: Source) -> dict[str, str]:
+    """Returns the model of each twin with a private value at a source."""
+
+    def load() -> dict[str, str]:
+        ids = listed_ids(view, [*private_items(view, source)])
+        model = Moment.of(view).field(ids.selected_columns[0], "model")
+        return dict(view.rows(ids.add_columns(model)))
+
+    return view.once((private_models, source, view.height), load)
 
 
 def holds(view: View, twin_id: Sql, predicate: Predicate) -> Sql:
@@ -124,7 +230,8 @@ def holds(view: View, twin_id: Sql, predicate: Predicate) -> Sql:
     def verdict(table: FromClause) -> Sql:
         return case((or_(*(passes(view, table, each) for each in comparisons)), 1), else_=0)
 
-    return greatest(view, twin_id, sources, verdict) == int(not negated) if sources else false()
+    result = greatest(view, twin_id, sources, verdict, partial(_verdicts, view, comparisons))
+    return result == int(not negated) if sources else false()
 
 
 def has_row(view: View, twin_id: Sql, test: Pick) -> Sql:
@@ -187,6 +294,9 @@ def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
     table, (path, comparisons, negated) = alias(schema.typed_values, "indexed"), predicate
     ids = select(table.c.twin_id)
     for source, kinds in in_use(view, path).items():
+        if private_items(view, source):
+            wanted = int(bool(comparisons) and not negated)
+            yield listed_ids(view, _verdicts(view, comparisons, source).get(wanted, []))
         if negated or not comparisons:
             yield ids.where(source.rows(table))
             continue
@@ -194,14 +304,3 @@ def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
             yield ids.where(source.rows(table), index_range(table.c.sort_key, each))
     if not comparisons and is_split(view, path):
         yield ids.where(below(table.c.key, path))
-
-
-def listed_ids(view: View, twin_ids: Sequence[str]) -> Select[Any]:
-    """Returns a query for some ids. They are one parameter, however many they are."""
-    if is_sqlite(view.connection):
-        listed = func.json_each(json.dumps(twin_ids)).table_valued("value")
-        twin_id: Sql = listed.c.value
-    else:
-        listed = func.json_array_elements_text(cast(twin_ids, JSON)).table_valued("value")
-        twin_id = listed.c.value.collate("C")
-    return select(type_coerce(twin_id, schema.twins.c.twin_id.type).label("twin_id"))

@@ -104,7 +104,8 @@ def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: 
         with forms.form(submit):
             inputs.add(entry)
             forms.reason_area("Reason", required=True)
-            elements.note("The old value stays in the history, with your name and your reason.")
+            where = "with the series' readers" if sample.segment_height else "in the history"
+            elements.note(f"The old value stays {where}, with your name and your reason.")
             forms.select(_ALLOW_LABEL, _ALLOW, {"": "Stop", "yes": "Go on: it acts today"}, "")
             with elements.line(classes="beside decision"):
                 forms.submit_button("Review")

@@ -12,7 +12,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading import facets
-from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
+from twinledger.mirror.reading.answers import (
+    Quantity,
+    RankedTwin,
+    Ranking,
+    UnrankedReason,
+    is_series,
+)
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.series import plots, ranking, unranked
@@ -313,7 +319,9 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
     if not ranked:
         with elements.card():
             advice = "Choose another period, or another kind of twin."
-            elements.empty(f"No value of {name} was reported for {query.dates}.", advice)
+            is_private = any(each.reason is UnrankedReason.PRIVATE for each in answer.unranked)
+            verb = "is open to you" if is_private or answer.gaps else "was reported"
+            elements.empty(f"No value of {name} {verb} for {query.dates}.", advice)
         if visit.parameter("period"):
             latest = visit.address(period=None, tz=None, to=None, **{"from": None})
             with elements.note():

@@ -269,7 +269,7 @@ class _TwinCard:
     ) -> None:
         self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
         self._twin_id = ""
-        self._charted: tuple[str, str, int] | None = None
+        self._charted: tuple[str, str, object] | None = None
         self._drawing: Drawing | None = None
         with elements.card(classes="map-twin stack close"):
             self._region = Region("the twin", self._load, self._draw, "stack close")
@@ -291,10 +291,12 @@ class _TwinCard:
                 return None
             twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
             model = await self._visit.ask(vocabulary.of_model, twin.model)
-            if key and self._charted != (twin_id, key, twin.version):
+            if not key:  # its series may have been erased
+                self._charted = self._drawing = None
+            if key and self._charted != (twin_id, key, (twin.version, twin.series)):
                 plot = await self._visit.ask(plots.plot, twin_id, key, zone=viewer_zone.current())
                 self._drawing = drawings.of_plot(plot, model) if plot.chart.buckets[1:] else None
-                self._charted = twin_id, key, twin.version
+                self._charted = twin_id, key, (twin.version, twin.series)
             return twin, model, value, self._slider.at
         finally:
             current = self._charted is not None and self._charted[0] == twin_id
@@ -314,6 +316,9 @@ class _TwinCard:
                 if twin.retired:
                     elements.retired_mark()
             elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
+        if value is None and twin.private_series:
+            elements.note("It has private readings, but no number that you can see.")
+            return
         if value is None:
             elements.note("It had no numbers at this time." if at else "It has no numbers.")
             return

@@ -12,6 +12,8 @@ from twinledger.ledger.escapes import twin_name
 from twinledger.mirror.reading import facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.private import bindings, latest
+from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
     claims,
@@ -53,6 +55,15 @@ def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabul
     return twins.get(view, twin_id), facets.span(view, twin_id), vocabulary.of_twin(view, twin_id)
 
 
+def _former_values(view: View, twin: TwinDetail) -> list[Value]:
+    """Returns the last readable samples of private series that have other readers by now."""
+    present = twin.values
+    series = [each for each in bindings.of_twin(view, twin.id) if each.key not in present]
+    rows = latest.rows(Moment.of(view), series)
+    values = [latest.value_of(view, it, rows[it.number]) for it in series if it.number in rows]
+    return [each for each in values if words.has_chart(each.value)]
+
+
 def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
     """Returns a twin at a time, or None if it did not exist yet."""
     try:
@@ -78,6 +89,11 @@ def _history(view: View, twin_id: str, until_us: int | None, after: str | None) 
 def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
     """Returns a twin's version, and what changes without that: links to it, and fleet rules."""
     return (twin.version, twin.incoming, twin.policy.fleet_rules) if twin else (None, ())
+
+
+def _readings_of(twin: TwinDetail | None) -> tuple[object, ...]:
+    """Returns what changes with a twin's readings. Private ones leave its version as it is."""
+    return (twin.version, twin.series, twin.private_series) if twin else ()
 
 
 def _is_document(twin: TwinDetail) -> bool:
@@ -106,7 +122,8 @@ async def show(visit: Visit) -> None:
     newest, span, model = await visit.ask(_opening, visit.twin())
     _heading(visit, newest, model)
     flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
-    page = _TwinPage(visit, newest, span, model)
+    former = await visit.ask(_former_values, newest) if newest.private_series else []
+    page = _TwinPage(visit, newest, span, model, former)
     await flag.reload()
     await page.move()
     await page.predictions.reload()
@@ -135,7 +152,8 @@ def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
         elements.badge("history signed by the members", "proven").set(title=meaning)
     with heading.actions:
         elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
-        verifying.button(visit, claims.of_twin(visit, twin.id), "Verify the whole twin")
+        claim = claims.of_twin(visit, twin.id, has_private_series=bool(twin.private_series))
+        verifying.button(visit, claim, "Verify the whole twin")
         evidence.button(visit, twin.id)
 
 
@@ -143,7 +161,12 @@ class _TwinPage:
     """The cards below the heading, and what they all follow: the twin at the slider's time."""
 
     def __init__(
-        self, visit: Visit, newest: TwinDetail, span: Span | None, model: Vocabulary
+        self,
+        visit: Visit,
+        newest: TwinDetail,
+        span: Span | None,
+        model: Vocabulary,
+        former: list[Value],
     ) -> None:
         self._words = model
         self._visit, self._id = visit, newest.id
@@ -152,6 +175,7 @@ class _TwinPage:
         self._proving: asyncio.Task[None] | None = None
         charted = values_to_chart(newest, model, visit.parameter("chart"))
         self._main_key = charted[0].key if charted else ""
+        charted += former[: _CHARTS_MAX - len(charted)]
         self._notes_read: list[twin_contents.Note] = []
         self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
         with frame.columns() as (wide, narrow):
@@ -215,9 +239,7 @@ class _TwinPage:
         await self._files.reload()
         await self._rules.reload()
         await self._around.reload()
-        if self._proving:
-            self._proving.cancel()
-        self._proof.clear()
+        self._end_proof()
         if self._twin and (value := self._twin.values.get(self._main_key)):
             with self._proof:
                 elements.loading("the proof, and checking it")
@@ -228,19 +250,26 @@ class _TwinPage:
         """Shows new updates, unless the user is looking at the past."""
         if self._slider.at_us is not None:
             return
-        before = _marks_of_change(self._twin)
+        before, readings = _marks_of_change(self._twin), _readings_of(self._twin)
         await self._toolbar.keep_up()
         await self._values.keep_up()
         await self._notes.keep_up()
         await self._files.keep_up()
-        if self._twin and self._twin.version != before[0]:
+        if self._twin and _readings_of(self._twin) != readings:
             for chart in self._charts:
                 await chart.show(self._twin, None)
+            if self._main_key not in self._twin.values:  # it may have been erased
+                self._end_proof()
         await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
         if self._twin and _marks_of_change(self._twin) != before:
             if self._older is None:
                 await self._history.keep_up()
             await self._around.keep_up()
+
+    def _end_proof(self) -> None:
+        if self._proving:
+            self._proving.cancel()
+        self._proof.clear()
 
     async def _prove(self, value: Value, rest_s: float) -> None:
         await asyncio.sleep(rest_s)

@@ -15,7 +15,7 @@ from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading import consortium, details
-from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
+from twinledger.mirror.reading.answers import Link, PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import claims, elements, verifying, vocabulary, words
@@ -57,14 +57,15 @@ def values(
     """
     wanted = visit.parameter("values")
     file_count = sum(is_file(each.path) for each in twin.contents)
-    every: dict[str, Value | ContentDetail] = {**twin.values}
+    private = {each.key: each for each in twin.private_series}
+    every: dict[str, Value | ContentDetail | PrivateSummary] = {**private, **twin.values}
     every |= {each.record.path: each for each in opened}
     keys = sorted(every, key=lambda key: (not is_series(key), key))
     matching = [
         every[key] for key in keys if wanted.casefold() in f"{key} {model.name(key)}".casefold()
     ]
     desired = {each.path: each for each in twin.properties if each.key.startswith("desired/")}
-    total = len(twin.values) + len(twin.contents)
+    total = len({*twin.values, *private}) + len(twin.contents)
     with elements.card("Values", "you may read only some" if twin.partial else ""):
         if wanted or total - file_count > _VALUES_MAX or file_count > twin_contents.LISTED_MAX:
             with elements.form(f"/twins/{twin.id}"):
@@ -73,17 +74,19 @@ def values(
             with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
                 for each in matching[:_VALUES_MAX]:
                     if isinstance(each, Value):
-                        _public_row(visit, cell, twin.id, model, each, charted, desired, add_button)
+                        _value_row(visit, cell, twin, model, each, charted, desired, add_button)
+                    elif isinstance(each, PrivateSummary):
+                        _series_row(cell, model, each)
                     else:
                         _private_row(visit, cell, model, each, add_button)
         else:
             elements.empty("It has no values that you may read.")
 
 
-def _public_row(
+def _value_row(
     visit: Visit,
     cell: Callable[[], Tag],
-    twin_id: str,
+    twin: TwinDetail,
     model: Vocabulary,
     value: Value,
     charted: Collection[str],
@@ -91,22 +94,40 @@ def _public_row(
     add_button: Callable[[str], None],
 ) -> None:
     key = value.key
+    private = next((each for each in twin.private_series if each.key == key), None)
     with cell():
         if words.has_chart(value.value) and key not in charted:
             elements.link(model.name(key), visit.address(chart=key), title="Show its chart")
         else:
             elements.text(model.name(key))
+        if private:
+            twin_contents.lock()
         _technical_name(model, key)
     with cell(), _beside_button(add_button, key):
         _value(model, key, value.value, value.unit)
         wanted = desired.get(value.path) if key.startswith("reported/") else None
         if wanted and wanted.value != value.value:
             elements.badge(f"not the desired {model.exact(wanted.key, wanted.value)}", "attention")
-    with cell():
-        credit = "corrected by " if value.corrected_version else "by "
+    with cell(), elements.line():
+        credit = "corrected by " if value.is_corrected else "by "
         _clocks(value.origin, value.time_us if is_series(key) else None, credit)
+        if private:
+            twin_contents.series_audience(private)
     with cell():
-        verifying.button(visit, claims.of_value(visit, twin_id, value, model))
+        verifying.button(visit, claims.of_value(visit, twin.id, value, model))
+
+
+def _series_row(cell: Callable[[], Tag], model: Vocabulary, series: PrivateSummary) -> None:
+    """Adds a private series of which the user gets no last sample."""
+    with cell():
+        elements.text(model.name(series.key))
+        twin_contents.lock()
+        _technical_name(model, series.key)
+    with cell():
+        elements.text(twin_contents.absence(series), "quiet")
+    with cell(), elements.line():
+        twin_contents.series_audience(series)
+    cell()
 
 
 def _private_row(
@@ -319,9 +340,9 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
     with elements.card("Who may read this"), elements.line(classes="stack close"):
         own = f"{'delegates, ' if around.protocol > 1 else ''}operators and devices"
         who = f"admins and auditors of all members; {own} of {twin.owner}."
-        if twin.contents:
+        if has_locks := twin.contents or twin.private_series:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
-        Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
+        Tag("p", text=f"{'The rest' if has_locks else 'By default'}: {who}")
         shown: list[AnyRule] = [*rules[:_RULES_MAX], *fleet_rules[:_RULES_MAX]]
         for rule in shown:
             Tag("p", text=_rule(rule, model, twin.policy.owner))

@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
-from twinledger.mirror.reading.answers import TwinDetail, Value, is_series
+from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.sql.periods import Period
@@ -20,7 +20,7 @@ from twinledger.portal.explorer import (
 )
 from twinledger.portal.explorer.charts import TimeChart
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.pages import corrected
+from twinledger.portal.explorer.pages import corrected, twin_contents
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
 from twinledger.portal.explorer.visit import Region, Visit
 
@@ -54,6 +54,7 @@ class ValueChart:
         self._loaded: tuple[object, Plot] | None = None
         self._model_id, self._words = twin.model, vocabulary.PLAIN
         self._counts: list[tuple[int, int]] = []
+        self._private: PrivateSummary | None = None
         self._length = visit.parameter("range")
         self._chosen = _chosen_period(visit)
         self._drawn = Period(newest.time_us - DAY_US, newest.time_us + 1)
@@ -87,6 +88,8 @@ class ValueChart:
             self._newest, self._model_id = self._value, twin.model
         if at_us is None and twin:
             self._counts = [(s.count, s.corrections) for s in twin.series if s.last.key == self.key]
+        private = twin.private_series if twin else ()
+        self._private = next((each for each in private if each.key == self.key), None)
         await self._figure.reload()
         await self._caption.reload()
 
@@ -114,6 +117,9 @@ class ValueChart:
 
     def _draw_figure(self, answer: tuple[Value | None, bool]) -> None:
         (value, present), name = answer, self._words.name(self.key)
+        if value is None and self._private and (self._private.gaps or not self._private.readable):
+            elements.figure(twin_contents.absence(self._private).capitalize(), name)
+            return
         if value is None:
             elements.figure("None yet", f"no {name} had been reported by this time")
             return
@@ -123,7 +129,7 @@ class ValueChart:
                 self._visit.age(value.time_us)
             else:
                 elements.text(words.moment(value.time_us))
-            credit = ", corrected by " if value.corrected_version else ", by "
+            credit = ", corrected by " if value.is_corrected else ", by "
             elements.authors(credit, value.origin.authors)
             claim = claims.of_value(self._visit, self._id, value, self._words)
             verifying.button(self._visit, claim, classes="button slight")
@@ -151,9 +157,12 @@ class ValueChart:
         if chosen and chosen.from_us >= chosen.to_us:
             raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
         # With the counts, because a backdated sample or a correction may leave the newest value.
-        wanted = from_us, to_us, self._newest, self._counts, self._model_id
+        wanted = from_us, to_us, self._newest, self._counts, self._model_id, self._private
         if self._loaded is None or self._loaded[0] != wanted:
-            plot = await ask(plots.plot, self._id, key, from_us=from_us, to_us=to_us, zone=zone)
+            self._loaded = None
+            plot = await ask(
+                plots.plot_or_gaps, self._id, key, from_us=from_us, to_us=to_us, zone=zone
+            )
             self._loaded = wanted, plot
         return self._loaded[1], chosen, self._at_us
 
@@ -166,7 +175,11 @@ class ValueChart:
         if not buckets:  # the stylesheet then hides the chart
             when = f"for {words.period(*chosen)}" if chosen else "in this stretch of time"
             newest = words.moment(self._newest.time_us)
-            elements.empty(f"No readings {when}.", f"The newest is for {newest}.")
+            if plot.chart.gaps:
+                self._chart.clear_drawing()
+                elements.empty(f"No readings that you can see {when}.")
+            else:
+                elements.empty(f"No readings {when}.", f"The newest is for {newest}.")
             self._corrected(plot)
             elements.warnings(plot.chart.warnings)
             return
@@ -185,7 +198,11 @@ class ValueChart:
 
     def _silence(self, plot: Plot) -> None:
         newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
-        if not gap_us or now_us - newest.time_us <= gap_us:
+        if (
+            not gap_us
+            or (self._private and not self._private.readable)
+            or now_us - newest.time_us <= gap_us
+        ):
             return
         silence = f" No readings since {words.moment(newest.time_us)}."
         if now_us - newest.origin.block_time_us > gap_us:

@@ -13,8 +13,9 @@ from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.mirror.reading import contents
-from twinledger.mirror.reading.answers import TwinDetail
+from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail
 from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.private import gaps
 from twinledger.portal.explorer import claims, elements, verifying, words
 from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.editing.notes import kind_of
@@ -23,6 +24,7 @@ from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.headers import PDF, PICTURES
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.collections import EVERY_MEMBER
 
 LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6
@@ -95,12 +97,35 @@ def audience(visit: Visit, record: Content) -> None:
             when = words.moment(record.erasure.block_time_us)
             elements.authors("erased by ", record.erasure.authors, f", {when}")
         else:
-            readers = [each.removeprefix("member:") for each in record.readers]
-            subjects = [operations.subject_phrase(x) if ":" in x else x for x in readers]
-            elements.text(f"for {phrases.listing(subjects)}")
+            elements.text(_for_readers(record.readers))
         label = f"Holders of {words.key(record.path)}"
         ask = partial(_ask_holders, visit, record)
         elements.button("holders", ask, "button slight", aria_label=label)
+
+
+def _for_readers(readers: Sequence[str]) -> str:
+    names = ["all members" if it == EVERY_MEMBER else it.removeprefix("member:") for it in readers]
+    return (
+        f"for {phrases.listing([operations.subject_phrase(x) if ':' in x else x for x in names])}"
+    )
+
+
+def absence(series: PrivateSummary) -> str:
+    """Returns the words in place of the last sample of a private series."""
+    if not series.readable:
+        return "erased" if series.erased else "private"
+    return "no reading that you can see" if series.gaps else "no reading yet"
+
+
+def series_audience(series: PrivateSummary) -> None:
+    """Adds who may read a private series, for how long, and what a reader lacks of it."""
+    if series.readers:
+        kept = f", kept for {phrases.plural(series.keep_days, 'day')}" if series.keep_days else ""
+        elements.note(_for_readers(series.readers) + kept)
+    if series.readable and series.gaps:
+        with elements.details(phrases.plural(len(series.gaps), "gap")):
+            for each in gaps.warnings(series.gaps[::-1]):
+                elements.line(each, "note attention")
 
 
 async def _ask_holders(visit: Visit, record: Content) -> None:

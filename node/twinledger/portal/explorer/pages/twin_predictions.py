@@ -10,6 +10,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
 from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.private import gaps
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import charts, drawings, elements, vocabulary, words
@@ -207,5 +208,7 @@ def _sources(card: Scorecard) -> None:
     if card.skipped:
         skipped = plural(card.skipped, "value")
         elements.line(f"Left out: {skipped} with other terms, or not valid.", "note attention")
-    if not card.complete:
+    if card.gaps:
+        elements.warnings(gaps.warnings(card.gaps))
+    elif not card.complete:
         elements.note("Older predictions, or samples of pruned blocks, are left out.")

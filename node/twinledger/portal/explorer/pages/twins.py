@@ -226,6 +226,8 @@ def _first_value(
     value: Value | None,
     cells: tuple[Tag, Tag, Tag],
 ) -> None:
+    if value is None and twin.private:
+        cells[0].classes("quiet").write(f"{model.name(twin.private[0])}: private")
     if value is None:  # it may have others than the candidates
         return
     with cells[0], elements.line():
@@ -256,6 +258,8 @@ def _of_one_model(visit: Visit, listing: _Listing) -> None:
                 with cell():
                     if value := twin.values.get(path):
                         _value(visit, twin, listing.models[twin.model], value)
+                    elif path in twin.private:
+                        elements.text("private", "quiet")
 
 
 def _title(listing: _Listing, path: str) -> str:

@@ -58,6 +58,9 @@ def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFirin
     }
     if stated := [text for text, applies in terms.items() if applies]:
         elements.note("; ".join(stated))
+    if bound.private:
+        series = listing([*map(words.key, bound.private)])
+        elements.line(f"It cannot see the private readings of {series}.", "note attention")
     if bound.pending:
         _pending(visit, bound.pending)
     if bound.fan_out:

@@ -1,0 +1,191 @@
+"""Which series are private at a view's height, and which of their bindings its reader may read.
+
+Readers are those of the newest state. Every slot that a query gives the lake comes from here.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
+from functools import cache, partial
+from typing import Any, NamedTuple
+
+from sqlalchemy import LargeBinary, Select, cast, false, func, select
+
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.connecting import is_sqlite, refuse_when_late, streamed
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.id_lists import listed_ids
+from twinledger.mirror.reading.view import View
+from twinledger.twins.private.bindings import (
+    PRIVATE_SERIES,
+    PRIVATE_TWINS,
+    PrivateSeries,
+    PrivateTwin,
+    SeriesBinding,
+    find_binding,
+    find_private_series,
+    find_private_twin,
+)
+from twinledger.twins.private.keys import BINDING_SHIFT, SERIES_SHIFT, TWIN_SHIFT
+
+
+class Bound(NamedTuple):
+    """A private series as one reader has it.
+
+    Attributes:
+        number: Its slots without their last `SERIES_SHIFT` bits.
+        bindings: Those that had begun at the view's height, as they are now.
+        readable: The positions of those that the reader may read, and this mirror holds.
+    """
+
+    twin_id: str
+    key: str
+    number: int
+    bindings: tuple[SeriesBinding, ...]
+    readable: tuple[int, ...]
+
+    def slot(self, position: int) -> int:
+        """Returns the slot of one binding."""
+        return self.number << SERIES_SHIFT | position << BINDING_SHIFT
+
+    @property
+    def hidden(self) -> list[SeriesBinding]:
+        """The bindings that are not readable, among them the erased ones."""
+        return [it for index, it in enumerate(self.bindings) if index not in self.readable]
+
+
+def slots_of(series: Iterable[Bound]) -> list[int]:
+    """Returns the readable slots of some series."""
+    return [each.slot(position) for each in series for position in each.readable]
+
+
+def may_be_private(view: View, key: str) -> bool:
+    """Returns False if a key is certainly no private series. It asks nothing."""
+    return view.has_private_series and is_series(key)
+
+
+def find(view: View, twin_id: str, key: str) -> Bound | None:
+    """Returns a twin's private series; None if it is none, or if access rules hide it."""
+
+    def load() -> Bound | None:
+        record = find_private_series(view.state, twin_id, key.removeprefix(SERIES_PREFIX))
+        twin = record and find_private_twin(view.state, twin_id)
+        if not (record and twin and view.visibility.reads(TwinId(twin_id), key)):
+            return None
+        begun, readable = _access(view, record.bindings)
+        number = _number(twin.number, record.number)
+        return Bound(twin_id, key, number, begun, readable) if begun else None
+
+    if not may_be_private(view, key):
+        return None
+    return view.once((Bound, twin_id, key, view.height), load)
+
+
+def of_twin(view: View, twin_id: str) -> list[Bound]:
+    """Returns what `find` does for each series of a twin, by name."""
+    return [bound for key in keys_of_twin(view, twin_id) if (bound := find(view, twin_id, key))]
+
+
+def keys_of_twin(view: View, twin_id: str) -> list[str]:
+    """Returns the keys of the series that a twin keeps private now, ignoring rights."""
+    twin = find_private_twin(view.state, twin_id) if view.has_private_series else None
+    return [SERIES_PREFIX + name for name in sorted(twin.series)] if twin else []
+
+
+def of_slots(view: View, slots: Iterable[int]) -> list[Bound]:
+    """Returns what `find` does for each series that has one of some slots."""
+    firsts = sorted({slot >> SERIES_SHIFT << SERIES_SHIFT for slot in slots})
+    named = filter(None, (find_binding(view.state, slot) for slot in firsts))
+    return [it for twin_id, name, _ in named if (it := find(view, twin_id, SERIES_PREFIX + name))]
+
+
+def of_twins(view: View, key: str, ids: Select[Any]) -> list[Bound]:
+    """Returns what `find` does for each twin of a query for ids."""
+    return [*_of_twins(view, key, ids)] if may_be_private(view, key) else []
+
+
+def among(view: View, key: str, twin_ids: Sequence[str]) -> list[Bound]:
+    """Returns what `find` does for each of some twins."""
+    return of_twins(view, key, listed_ids(view, twin_ids)) if may_be_private(view, key) else []
+
+
+def of_key(view: View, key: str) -> list[Bound]:
+    """Returns what `find` does for every twin."""
+    return view.once((of_key, key, view.height), lambda: among(view, key, holders(view, key)))
+
+
+def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
+    twin_id, name = ids.selected_columns[0], key.removeprefix(SERIES_PREFIX)
+    series, access = _series_record(view, twin_id, key), cache(partial(_access, view))
+    query = ids.add_columns(series, _twin_record(view, twin_id))
+    query = query.where(series.is_not(None), rights.reads(view, twin_id, key))
+    with closing(streamed(view.connection, query)) as batches:
+        for batch in batches:
+            refuse_when_late(view.connection)
+            for each, raw_series, raw_twin in batch:
+                record = PrivateSeries.decode(name, raw_series)
+                begun, readable = access(record.bindings)
+                if begun:
+                    number = _number(PrivateTwin.decode(raw_twin).number, record.number)
+                    yield Bound(each, key, number, begun, readable)
+
+
+def holders(view: View, key: str) -> list[str]:
+    """Returns the twins that keep a series private now, ignoring rights."""
+
+    def load() -> list[str]:
+        name, ending = schema.records.c.key, f"/{key}".encode()
+        query = select(name).where(name > PRIVATE_SERIES, name < PRIVATE_SERIES + b"\xff")
+        query = query.where(func.substr(name, func.length(name) - len(ending) + 1) == ending)
+        ids = (each[len(PRIVATE_SERIES) : -len(ending)].decode() for (each,) in view.rows(query))
+        return [each for each in ids if "/" not in each]
+
+    return view.once((holders, key), load) if may_be_private(view, key) else []
+
+
+def keys_by_twin(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[str, str]]:
+    """Yields some twins with each private series that access rules do not hide."""
+    if not view.has_private_series:
+        return
+    (twin_id,) = (listed_ids(view, ids) if isinstance(ids, list) else ids).subquery().c
+    for each, raw in view.rows(select(twin_id, _twin_record(view, twin_id))):
+        for name in PrivateTwin.decode(raw).series if raw else ():
+            if view.visibility.whole or view.visibility.reads_series(each, name):
+                yield each, SERIES_PREFIX + name
+
+
+def is_private(view: View, twin_id: Sql, key: str) -> Sql:
+    """Returns the condition that a twin keeps a series private now, ignoring rights."""
+    return _series_record(view, twin_id, key).is_not(None) if may_be_private(view, key) else false()
+
+
+def _access(
+    view: View, bindings: tuple[SeriesBinding, ...]
+) -> tuple[tuple[SeriesBinding, ...], tuple[int, ...]]:
+    begun, lake = tuple(each for each in bindings if each.begun <= view.height), view.lake_access
+    return begun, tuple(
+        position
+        for position, each in enumerate(begun)
+        if lake and each.is_read_by(view.reader) and each.is_held_by(lake.member)
+    )
+
+
+def _number(twin: int, series: int) -> int:
+    return twin << TWIN_SHIFT - SERIES_SHIFT | series
+
+
+def _series_record(view: View, twin_id: Sql, key: str) -> Sql:
+    return _record(view, PRIVATE_SERIES.decode() + twin_id + f"/{key}")
+
+
+def _twin_record(view: View, twin_id: Sql) -> Sql:
+    return _record(view, PRIVATE_TWINS.decode() + twin_id)
+
+
+def _record(view: View, key: Sql) -> Sql:
+    record = alias(schema.records, "private")
+    raw = cast(key, LargeBinary) if is_sqlite(view.connection) else func.convert_to(key, "UTF8")
+    query = select(record.c.value).where(record.c.key == raw)
+    return query.correlate_except(record).scalar_subquery()

@@ -1,0 +1,142 @@
+"""The parts of a period that an answer about private series lacks."""
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from functools import cache, partial
+from typing import Final
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.untrusted import first_few
+from twinledger.mirror.reading.private.bindings import Bound
+from twinledger.mirror.reading.private.fleet import in_calendar
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import Gap, GapKind, merged
+from twinledger.twins.private.bindings import SeriesBinding
+from twinledger.twins.private.collections import find_collection, first_kept_day
+from twinledger.twins.private.keys import ALL_HOURS, slot_of
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX, Origin
+
+_NAMED_MAX: Final = 10
+
+
+def overlaps(binding: SeriesBinding, period: Period) -> bool:
+    """Returns whether a binding has a part of a period."""
+    return max(binding.from_us, period.from_us) < min(binding.to_us, period.to_us)
+
+
+def of_series(view: View, series: Bound, period: Period) -> tuple[Gap, ...]:
+    """Returns the gaps of one series, by time."""
+    return merged(of_fleet(view, [series], period))
+
+
+def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap, set[str]]:
+    """Returns each gap of some series with the twins that have it."""
+    period, result = in_calendar(period), defaultdict[Gap, set[str]](set)
+    terms = cache(partial(_by_terms, view, period))
+    held = defaultdict[str, dict[int, str]](dict)
+    for each in series:
+        for position, binding in enumerate(each.bindings):
+            collection, gap = terms(binding, position in each.readable)
+            if gap:
+                result[gap].add(each.twin_id)
+            if collection:
+                held[collection][each.slot(position)] = each.twin_id
+    for collection, twins in held.items():
+        for gap, slots in _in_lake(view, collection, sorted(twins), period):
+            if part := _within(gap, period):
+                result[part].update(map(twins.__getitem__, slots))
+    return dict(result)
+
+
+def _by_terms(
+    view: View, period: Period, binding: SeriesBinding, is_readable: bool
+) -> tuple[str, Gap | None]:
+    """Returns the collection in which the reader has a part of a period, and the binding's gap."""
+    name = binding.collection
+    record = view.once(("collection", name), partial(find_collection, view.state, name))
+    if record is None or not record.day_bits:
+        return "", None
+    from_us = max(binding.from_us, record.first_day * DAY_US)
+    to_us = min(binding.to_us, (record.first_day + record.day_bits.bit_length()) * DAY_US)
+    if not is_readable:
+        kind = GapKind.ERASED if binding.erased else GapKind.PRIVATE
+        return "", _within(Gap(kind, from_us, to_us), period)
+    expired = Gap(GapKind.EXPIRED, from_us, min(to_us, _kept_from_us(view, binding)))
+    return name if _is_open(view, binding, period) else "", _within(expired, period)
+
+
+def _in_lake(
+    view: View, collection: str, slots: list[int], period: Period
+) -> Iterator[tuple[Gap, list[int]]]:
+    ranges = {
+        (Gap.of_omission(it, day, ALL_HOURS), slot_of(it.first_key), it.last_key)
+        for day, it in view.lake.omissions(collection, slots, *period)
+    }
+    for gap, first, last in ranges:
+        yield gap, slots[bisect_left(slots, first) : bisect_left(slots, last + 1)]
+    if view.lake.height < view.height:
+        for day in view.lake.pending(collection, *period):
+            yield Gap.of_hours(GapKind.MISSING, day, ALL_HOURS), slots
+
+
+def omitted(view: View, series: Collection[Bound]) -> Iterator[tuple[Bound, Origin, Gap]]:
+    """Yields the missing and refused parts of a few series, each with its transaction."""
+    for each in series:
+        for position in each.readable:
+            slot, collection = each.slot(position), each.bindings[position].collection
+            for day, it in view.lake.omissions(collection, [slot]):
+                origin = view.lake.origin(slot, day * DAY_US, it.segment)
+                yield each, origin, Gap.of_omission(it, day, ALL_HOURS)
+
+
+def _within(gap: Gap, period: Period) -> Gap | None:
+    from_us, to_us = max(gap.from_us, period.from_us), min(gap.to_us, period.to_us)
+    return replace(gap, from_us=from_us, to_us=to_us) if from_us < to_us else None
+
+
+def _kept_from_us(view: View, binding: SeriesBinding) -> int:
+    return first_kept_day(binding.keep_days, view.visibility.time_us) * DAY_US
+
+
+def _is_open(view: View, binding: SeriesBinding, period: Period) -> bool:
+    """Returns whether a binding can have samples in a period that have not expired."""
+    from_us = max(binding.from_us, period.from_us, _kept_from_us(view, binding))
+    return from_us < min(binding.to_us + SAMPLE_LEAD_US_MAX, period.to_us)
+
+
+def is_closed(view: View, series: Bound, period: Period) -> bool:
+    """Returns whether the reader may read no part of a period."""
+    readable = (series.bindings[position] for position in series.readable)
+    if any(overlaps(each, period) and _is_open(view, each, period) for each in readable):
+        return False
+    return not series.readable or any(overlaps(each, period) for each in series.bindings)
+
+
+def refusal(view: View, series: Bound, period: Period) -> LedgerError:
+    """Returns why the reader gets nothing of a period: SERIES_IS_PRIVATE or SERIES_ERASED."""
+    subject = f"{series.key} of {series.twin_id}"
+    near = [each for each in series.bindings if overlaps(each, period)] or series.bindings
+    closed = [each for each in series.hidden if each in near and not each.erased]
+    if any(each.is_read_by(view.reader) for each in closed):
+        subject += "; this mirror's member is no reader, so ask a mirror of your own"
+    return LedgerError(Code.SERIES_IS_PRIVATE if closed else Code.SERIES_ERASED, subject)
+
+
+def warnings(gaps: Sequence[Gap]) -> tuple[str, ...]:
+    """Returns a sentence for each of the first gaps."""
+    return _first([each.sentence for each in gaps[:_NAMED_MAX]], len(gaps))
+
+
+def fleet_warnings(gaps: dict[Gap, set[str]]) -> tuple[str, ...]:
+    """Returns a sentence for each of the newest gaps, with its twins."""
+    newest = sorted(gaps, key=lambda each: (-each.to_us, each.sentence))[:_NAMED_MAX]
+    return _first([f"{first_few(sorted(gaps[it]), _NAMED_MAX)}: {it}" for it in newest], len(gaps))
+
+
+def _first(sentences: list[str], count: int) -> tuple[str, ...]:
+    more = count - len(sentences)
+    return (*sentences, f"And {more:,} more of such gaps.") if more else tuple(sentences)

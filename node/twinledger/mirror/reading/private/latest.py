@@ -1,0 +1,137 @@
+"""The last samples of private series: for one twin, and for lists, filters and maps.
+
+A sample is the last only if no part that the reader lacks could have a later one. So a former
+reader gets no value, and nobody takes the last public sample for the present.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Any
+
+from sqlalchemy import select
+
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.database import schema, values
+from twinledger.mirror.database.deriving.typed_values import Item, items_of
+from twinledger.mirror.reading.answers import SERIES_PREFIX, Value
+from twinledger.mirror.reading.private import bindings, fleet, gaps
+from twinledger.mirror.reading.private.bindings import Bound
+from twinledger.mirror.reading.private.fleet import RECENCY, SERIES
+from twinledger.mirror.reading.private.log import Log, Logged
+from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.twins.private.keys import SERIES_SHIFT
+
+
+def until(moment: Moment) -> Period:
+    """Returns the times of the samples that count at a moment."""
+    return Period.of(None, None if moment.time_us is None else moment.time_us + 1)
+
+
+def rows(moment: Moment, series: Collection[Bound]) -> dict[int, Logged]:
+    """Returns the last readable private sample of each series, by `Bound.number`."""
+    view, period = moment.view, until(moment)
+
+    def ask(slots: list[int]) -> dict[int, Logged]:
+        later = fleet.changed_later(view, ALWAYS)
+        newest = _last_in(view, view.lake.totals(slots))
+        unknown = later | {number for number, it in newest.items() if it.time_us >= period.to_us}
+        result = {number: it for number, it in newest.items() if number not in unknown}
+        end_us = min(period.to_us, view.visibility.time_us)
+        for from_us in (end_us - HOUR_US, end_us - DAY_US, 0):  # most have a recent one
+            if rest := [each for each in slots if each >> SERIES_SHIFT in unknown]:
+                result |= _last_in(view, fleet.table(view, rest, Period(from_us, period.to_us)))
+                unknown -= result.keys()
+        return result
+
+    return fleet.by_series(view, (rows, period), series, ask)
+
+
+def _last_in(view: View, table: str) -> dict[int, Logged]:
+    columns = ", ".join(f"arg_max_null({name}, {RECENCY})" for name in Logged._fields)
+    listed: list[Any] = view.lake.rows(f"SELECT {SERIES}, {columns} FROM {table} GROUP BY 1")
+    return {row[0]: Logged(*row[1:]) for row in listed}
+
+
+def is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int | None) -> bool:
+    """Returns whether a private sample is the last, given the time of the last public one."""
+    if row is None or (public_us is not None and public_us > row.time_us):
+        return False
+    if len(series.readable) == len(series.bindings):
+        return True
+    rest = Period(row.time_us + 1, until(moment).to_us)
+    return not any(gaps.overlaps(each, rest) for each in series.hidden if not each.erased)
+
+
+def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int) -> bool:
+    """Returns whether a series' last public sample is its last."""
+    if series.hidden and moment.time_us is None:
+        return False
+    if row is not None and row.time_us >= public_us:
+        return False
+    return not gaps.of_series(moment.view, series, Period(public_us, until(moment).to_us))
+
+
+def doubts(moment: Moment, series: Collection[Bound]) -> dict[Gap, set[str]]:
+    """Returns the missing and refused parts that could hold later samples, with their twins."""
+    last, result = rows(moment, series), {}
+    times = {it.twin_id: last[it.number].time_us if it.number in last else 0 for it in series}
+    period = Period(min(times.values(), default=0), until(moment).to_us)
+    for gap, twin_ids in gaps.of_fleet(moment.view, series, period).items():
+        if gap.kind in (GapKind.MISSING, GapKind.REFUSED):
+            result[gap] = {each for each in twin_ids if times[each] < gap.to_us}
+    return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
+
+
+def value_of(view: View, series: Bound, row: Logged) -> Value:
+    """Returns a private sample with its origin."""
+    log, value = Log(view, series), large_values.decode(view, row.json, row.number)
+    corrector = log.corrector(row)
+    return Value(
+        *(series.key, value, row.time_us, None, corrector or log.origin(row)),
+        segment_height=row.height,
+        corrected_height=corrector.height if corrector else 0,
+    )
+
+
+def merged(
+    moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
+) -> Iterator[tuple[str, Value]]:
+    """Yields twins with their last samples, given the last public ones and the private series."""
+    last = rows(moment, series)
+    others = {(twin_id, value.key): value for twin_id, value in public}
+    fleet.changes(moment.view, series)
+    for each in series:
+        row, value = last.get(each.number), others.pop((each.twin_id, each.key), None)
+        if row and is_last(moment, each, row, value.time_us if value else None):
+            yield each.twin_id, value_of(moment.view, each, row)
+        elif value and public_is_last(moment, each, row, value.time_us):
+            yield each.twin_id, value
+    yield from ((twin_id, value) for (twin_id, _), value in others.items())
+
+
+def items(view: View, key: str) -> dict[str, Sequence[Item]]:
+    """Returns the typed last sample of each twin for which the database's does not count.
+
+    A twin has no items if the reader gets no last sample.
+    """
+
+    def load() -> dict[str, Sequence[Item]]:
+        if not (series := bindings.of_key(view, key)):
+            return {}
+        moment, stored = Moment.of(view), schema.series.c
+        query = select(stored.twin_id, stored.latest_us)
+        query = query.filter_by(name=key.removeprefix(SERIES_PREFIX))
+        public = dict(view.rows(query.where(bindings.is_private(view, stored.twin_id, key))))
+        last, result = rows(moment, series), dict[str, Sequence[Item]]()
+        for each in series:
+            row, public_us = last.get(each.number), public.get(each.twin_id)
+            if row and is_last(moment, each, row, public_us):
+                result[each.twin_id] = items_of(key, values.sample_of(row.number, row.json))
+            elif public_us is None or not public_is_last(moment, each, row, public_us):
+                result[each.twin_id] = ()
+        return result
+
+    return view.once((items, key, view.height), load) if bindings.may_be_private(view, key) else {}

@@ -1,0 +1,100 @@
+"""A private series from a real node to REST: answers, proofs, a correction and the live stream."""
+
+import asyncio
+
+import jsonschema_rs
+import pytest
+
+from tests.integration.mirror.api.test_description import closed
+from tests.integration.mirror.api.test_events import updates
+from tests.support.mirror.rig import Rig, proof_of, rig_in
+from twinledger.client import operations as op
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.following.private_samples import PrivateSamples
+from twinledger.portal.aas.routes import router
+
+T0 = 20_089 * DAY_US
+DAY = {"from": "2025-01-01", "to": "2025-01-02"}
+
+
+def record(rig: Rig, twin_id: str, *samples) -> None:
+    rig.ledger.twins.record(twin_id, {"pulse": [*samples]}, readers=["identity:utility/nurse"])
+    follow(rig)
+
+
+def follow(rig: Rig) -> None:
+    rig.run(rig.mirror.follower.lake.wait_for_height(rig.ledger.linearize()))
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("rig")
+    with rig_in(folder, f"sqlite:///{folder}/mirror.sqlite", signs=True) as rig:
+
+        async def start():
+            samples = PrivateSamples(rig.mirror.database, rig.database_url, rig.mirror.follower)
+            return asyncio.create_task(samples.run())
+
+        task = rig.run(start())
+        rig.upgrade(3)
+        rig.nurse = rig.token("nurse")
+        rig.admit("porter")
+        rig.write(op.create_twin("ann"), op.create_twin("bob"))
+        rig.write(op.record("ann", {"pulse": [(T0, 60.5)]}))
+        record(rig, "ann", (T0 + 1, 71.5), (T0 + 2, 72.5))
+        yield rig
+        rig.run(cancel_and_wait(task))
+
+
+def test_answers_have_the_described_fields_and_only_a_reader_s_have_values(rig: Rig):
+    document = rig.get("/openapi.json")
+    components = {"components": {"schemas": closed(document)}}
+    routes = {it["operationId"]: it for path in document["paths"].values() for it in path.values()}
+    for name, path in (
+        ("get_twin", "/twins/ann"),
+        ("list_twins", "/twins?sort=pulse"),
+        ("list_samples", "/twins/ann/samples/pulse"),
+        ("list_samples", "/twins/ann/samples/pulse?every=1h"),
+        ("get_totals", "/twins/ann/totals/pulse?from=2025-01-01&to=2025-01-02"),
+        ("rank_twins", "/ranking/pulse"),
+    ):
+        schema = routes[name]["responses"]["200"]["content"]["application/json"]["schema"]
+        for who in ("nurse", "porter"):
+            answer = rig.get(path, who)
+            jsonschema_rs.Draft202012Validator(schema | components).validate(answer)
+            assert ("72.5" in str(answer)) == (who == "nurse")
+        assert "private" in str(answer)
+    assert rig.refusal("/twins/ann/values/pulse", "porter")[1] == "SERIES_IS_PRIVATE"
+    export = rig.request("/twins?columns=pulse&format=csv", "porter")
+    assert "not considered: ann" in export.headers["Twinledger-Warnings"]
+
+
+def test_aas_marks_it_and_gives_only_a_reader_its_value(rig: Rig):
+    own, other = (
+        str(rig.get(f"{rig.url}{router.prefix}/submodels", it)) for it in ("nurse", "porter")
+    )
+    assert "72.5" in own
+    assert ("72.5" in other, "60.5" in other, "'private'" in other) == (False, False, True)
+
+
+def test_proofs_agree_with_the_answers(rig: Rig):
+    assert proof_of(rig, "/twins/ann/totals/pulse", "nurse", **DAY)["facts"]["totals"]["count"] == 3
+    assert "72.5" in str(proof_of(rig, "/twins/ann/values/pulse", "nurse")["facts"])
+    assert "72.5" not in str(proof_of(rig, "/twins/ann", "nurse")["facts"])
+    refusal = rig.refusal("/twins/ann/totals/pulse", "porter", proof="true", **DAY)
+    assert refusal[1] == "SERIES_IS_PRIVATE"
+
+
+def test_a_stream_has_new_samples_and_a_correction_through_rest(rig: Rig):
+    change = {"series": "pulse", "time_us": T0, "value": 85.5, "reason": "misread"}
+    with rig.stream("nurse", params={"twin": "bob", "private": "true"}) as stream:
+        record(rig, "bob", (T0, 58.5))
+        answer = rig.request(
+            "/twins/bob/corrections", method="POST", json=change, headers=rig.nurse
+        )
+        assert answer.ok, answer.text
+        first, second = updates((each for each in stream if "private" in each.data), 2)
+    assert first.data["private"][0]["values"] == [58.5]
+    assert second.data["private"][0]["corrections"] == rig.get("/corrections", "nurse")["items"]
+    assert rig.get("/twins/bob/values/pulse", "nurse", proof="true")["value"] == 85.5

@@ -1,0 +1,175 @@
+"""Whoever lacks a private series, or a part of one, is told so."""
+
+import pytest
+
+from tests.support.execution.chain import key_proof, signer
+from tests.support.ledger.refusals import refused
+from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
+from twinledger.client import Cursor
+from twinledger.client import operations as op
+from twinledger.ledger.errors import Code
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.roles import Role
+from twinledger.mirror.reading import details, twins
+from twinledger.mirror.reading.series import corrections, live, ranking, samples, totals
+from twinledger.mirror.trials.checking import check
+from twinledger.mirror.trials.replaying import try_rule
+from twinledger.portal.public.choosing import choose
+from twinledger.queries.updates import WHOLE_BLOCK
+from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.series.corrections import SampleChange
+
+OTHER = "maker/admin"
+RULE = 'rule r for twin "tank" when telemetry.level > 5 then raise high'
+
+
+@pytest.fixture
+def site(tmp_path):
+    """`open` is public. `tank` had the level 3 in public, and then 77 and 88 for the utility."""
+    with Site(tmp_path / "mirror.sqlite", tmp_path) as site:
+        site.run(*(op.create_twin(each, model="Tank") for each in ("open", "tank", "vat")))
+        site.record("open", "level", [(T0, 10.0)])
+        site.record("tank", "level", [(T0 - DAY_US, 3.0)])
+        site.files.record({site.bind("tank"): [(T0, 77.0), (T0 + 1, 88.0)]})
+        site.kept.catch_up()
+        yield site
+
+
+def ids(page):
+    return [each.id for each in page.items]
+
+
+def kinds(answer):
+    return [each.kind for each in answer.gaps]
+
+
+def require_refusals(site, code, twin_id, **asker):
+    for question in (samples.page, samples.chart):
+        with refused(code):
+            site.ask(question, twin_id, "level", from_us=T0, **asker)
+    with refused(code):
+        site.ask(totals.of_series, twin_id, "level", T0, T0 + DAY_US, **asker)
+    with refused(code):
+        site.ask(details.last_sample_warnings, twin_id, "level", None, has_value=False, **asker)
+    assert not site.ask(twins.get, twin_id, **asker).series
+    assert twin_id not in site.ask(twins.values_at, "level", **asker)
+    assert not site.ask(corrections.page, **asker).items
+
+
+def test_another_member_gets_neither_a_value_nor_the_last_public_one(site):
+    site.files.correct(site.slot("tank"), SampleChange(T0, 77.0, 66.0))
+    site.kept.catch_up()
+    require_refusals(site, Code.SERIES_IS_PRIVATE, "tank", by=OTHER)
+    (series,) = site.ask(twins.get, "tank", by=OTHER).private_series
+    assert (series.readers, series.readable) == (tuple(OWN), False)
+    page = site.ask(samples.page, "tank", "level", by=OTHER)
+    assert ([each.value for each in page.items], kinds(page)) == ([3.0], ["private"])
+    assert "gaps" not in to_json(site.ask(samples.page, "tank", "level", to_us=T0, by=OTHER))
+
+
+def test_hidden_values_move_no_list_and_no_ranking(site):
+    for sort in ("level", "-level"):
+        page = site.ask(twins.page, sort=sort, columns=["level"], by=OTHER)
+        assert ids(page)[0] == "open"
+        assert [each.id for each in page.items if each.private] == ["tank"]
+    page = site.ask(twins.page, where("level.gt=0"), by=OTHER)
+    assert ids(page) == ["open"]
+    assert page.warnings[0].endswith("not considered: tank.")
+    ranked = site.ask(ranking.rank, "level", from_us=T0, by=OTHER)
+    assert (ranked.total, ranked.unranked[0].reason, ranked.unranked[0].twins) == (
+        1,
+        "private",
+        ("tank",),
+    )
+
+
+def test_a_reader_also_needs_the_access_rules(site):
+    name = "utility/clerk"
+    key = signer(name).key.public_key
+    site.run(op.admit_identity(name, key, Role.OPERATOR, key_proof=key_proof(key, name)))
+    assert ids(site.ask(twins.page, where("level.gt=50"), by=name)) == ["tank"]
+    rule = op.rule(
+        f"identity:{name}", [Permission.READ], path="telemetry/level", effect=Effect.REVOKE
+    )
+    site.run(op.put_rule("tank", rule))
+    page, twin = (
+        site.ask(twins.page, where("level.gt=50"), by=name),
+        site.ask(twins.get, "tank", by=name),
+    )
+    assert (page.items, page.warnings, twin.series, twin.private_series) == ((), (), (), ())
+    assert not site.ask(samples.page, "tank", "level", by=name).items
+    assert site.ask(ranking.rank, "level", by=name).total == 1
+
+
+def test_unsharing_and_erasing_reach_the_past_and_end_a_list_at_once(site):
+    site.files.record({site.bind("vat", BOTH): [(T0, 1.0), (T0 + 1, 2.0)]})
+    site.kept.catch_up()
+    height, first = site.height, site.ask(samples.page, "vat", "level", limit=1, by=OTHER)
+    site.run(
+        op.unshare_series("vat", ["level"], ["member:maker"]), op.erase_series("tank", ["level"])
+    )
+    require_refusals(site, Code.SERIES_IS_PRIVATE, "vat", by=OTHER, at=height)
+    require_refusals(site, Code.SERIES_ERASED, "tank", at=height)
+    with refused(Code.BAD_CURSOR):
+        site.ask(samples.page, "vat", "level", after=first.next, by=OTHER)
+    assert site.ask(twins.values_at, "level")["vat"].value == 2
+
+
+def test_a_former_reader_keeps_its_period_but_has_no_present_value(site):
+    site.files.record({site.bind("vat", BOTH): [(T0, 1.0)]})
+    site.files.record({site.bind("vat", replaces=True): [(site.chain.now_us, 2.0)]})
+    site.kept.catch_up()
+    page = site.ask(samples.page, "vat", "level", by=OTHER)
+    assert ([each.value for each in page.items], kinds(page)) == ([1.0], ["private"])
+    assert not site.ask(twins.get, "vat", by=OTHER).series
+    assert site.ask(twins.get, "vat", time_us=T0 + HOUR_US, by=OTHER).series[0].last.value == 1
+
+
+def test_expired_days_are_a_gap(site):
+    site.files.record({site.bind("vat", keep_days=5): [(T0, 1.0)]})
+    site.kept.catch_up()
+    site.run(op.create_twin("later"), time_us=T0 + 7 * DAY_US)
+    assert kinds(site.ask(samples.chart, "vat", "level")) == ["expired"]
+    with refused(Code.SERIES_ERASED):
+        site.ask(totals.of_series, "vat", "level", T0, T0 + DAY_US)
+
+
+def test_every_answer_names_the_author_of_a_missing_segment(site):
+    start = Cursor(site.height, WHOLE_BLOCK)
+    site.kept.copies[site.files.record({site.slot("tank"): [(T0 + HOUR_US, 5.0)]})] = None
+    assert kinds(site.ask(samples.page, "tank", "level")) == ["missing"]  # not yet looked at
+    site.kept.catch_up()
+    for answer in (
+        site.ask(samples.chart, "tank", "level"),
+        site.ask(totals.of_series, "tank", "level", T0, T0 + DAY_US),
+        site.ask(ranking.rank, "level"),
+        site.ask(twins.page, sort="level"),
+    ):
+        assert "utility/admin sent is missing" in " ".join(answer.warnings)
+    (update,), _ = site.ask(live.after, ["tank"], start, Cursor(site.height, WHOLE_BLOCK))
+    assert kinds(update) == ["missing"]
+
+
+def test_a_stream_waits_for_the_lake_and_sends_each_sample_once(site, monkeypatch):
+    monkeypatch.setattr(live, "ROWS_MAX", 2)
+    site.files.record({site.slot("tank"): [(T0 + 2, 99.0)]})
+    site.files.correct(site.slot("tank"), SampleChange(T0, 77.0, 66.0))
+    start, end = Cursor(0, WHOLE_BLOCK), Cursor(site.height, WHOLE_BLOCK)
+    assert site.ask(live.after, ["tank"], start, end)[1].height == site.height - 2
+    site.kept.catch_up()
+    assert site.ask(live.after, ["tank"], start, end, by=OTHER) == ([], end)
+    seen = []
+    while start < end:
+        updates, start = site.ask(live.after, ["tank"], start, end)
+        seen += [each.values or each.corrections[0].new for each in updates]
+    assert seen == [[77.0, 88.0], [99.0], 66.0]
+
+
+def test_trials_and_publications_say_that_a_series_is_private(site):
+    own, other = (site.ask(try_rule, RULE, since_us=T0, by=it) for it in ("utility/admin", OTHER))
+    assert (own.count, other.count, other.complete) == (1, 0, False)
+    assert "would NOT act" in " ".join(own.notes)
+    assert "rules cannot see" in site.ask(check, RULE).warnings[-1].message
+    with refused(Code.BAD_REQUEST):
+        site.ask(choose, "Tank", ["level"], [], [])
