@@ -9,7 +9,7 @@ from twinledger.ledger.catalogue.steps import Step
 
 
 def keys_in(folder: Path) -> int:
-    return len([*folder.glob("content-keys/**/*.key")])
+    return len([*folder.glob("content-keys/*/??/*/*.key")])
 
 
 def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
@@ -22,6 +22,7 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     for twin in ("kept", "gone"):
         user.type("twin", "create", twin, *access)
         user.type("twin", "set", twin, "price=4217", *own)
+        user.type("twin", "record", twin, "pulse", "7319", *own)
     user.type(*backup)
     user.fail("made without --content", "node", "restore", "saved", "--content", config)
     saved = user.type(*backup, "--content", config)
@@ -38,8 +39,11 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
 
     user.type("devnet", "up", "--detach", *at)
     assert "4217" in user.type("twin", "get", "kept", *access)
+    assert "7319" in user.type("twin", "samples", "kept", "pulse", *access)
+    user.fail("SERIES_ERASED", "twin", "samples", "gone", "pulse", *access)
+    user.type("content", "status", "gone", "--wait", *access)
     until(lambda: keys_in(node) == 1, "the erasure")
     user.type(*backup, "--content", config)
-    assert keys_in(Path("saved/private")) == 1
+    assert len([*Path("saved/private/content-keys").glob("??/*/*.key")]) == 1
     user.type("devnet", "down", *at)
-    user.type("node", "audit", node / "data")
+    assert "seals that were checked: 2" in user.type("node", "audit", node / "data")

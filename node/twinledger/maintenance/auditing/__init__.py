@@ -9,6 +9,6 @@ first fault, or loads a whole chain into memory.
 
 Read in this order: ``findings`` (the report), ``replay`` (executing the log into a scratch chain),
 ``comparison`` and ``tolerance`` (two chains, record by record), ``heads`` (certificates),
-``content`` (private properties and files), ``audit`` (the whole procedure),
-then ``damage`` and ``drill``.
+``content`` (private properties and files), ``segments`` (private series), ``audit`` (the whole
+procedure), then ``damage`` and ``drill``.
 """

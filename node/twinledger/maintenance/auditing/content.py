@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.members import load_consortium
-from twinledger.files import paths
+from twinledger.files import paths, platform
 from twinledger.ledger.content.header import open_header
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.auditing.findings import Finding, Findings
+from twinledger.maintenance.auditing.segments import SegmentAudit, held_collections
 from twinledger.node.configuration import Configuration, load
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import ContentStore, Listing
@@ -64,19 +65,29 @@ class ContentAudit:
                     "Private values and files were not checked, since they are not in the data "
                     "folder. Name the node's settings with --config."
                 )
+            if member is not None and any(held_collections(self.chain, member)):
+                self.notes.append("Private series were not checked: that needs --config.")
             return
         store = settings.content_store(self.chain_id)
         try:
             if member is not None:
                 self._check_due(store, member)
                 self._check_surplus(store, member)
-            elif any(store.all_items(tidy=False)):
+                self._check_series(settings, member)
+            elif any(store.all_items(tidy=False)) or any(store.folders.keys.rglob("*.key")):
                 self.notes.append(
                     "The node is not on the ledger, but has private values or files, which no "
                     "erasure reaches: docs/operations/content.md says how to destroy them."
                 )
         except LedgerError as error:
             self.findings.add(Finding(None, "content", "the folder", f"failed: {error.detail}"))
+
+    def _check_series(self, settings: Configuration, member: str) -> None:
+        store = settings.segment_store(self.chain_id, member)
+        audit = SegmentAudit(self.chain, store, self.findings)
+        audit.run(platform.now_us())
+        if audit.checked:
+            self.notes.append(f"Segments and seals that were checked: {audit.checked:,}.")
 
     def _due(self, member: str) -> Iterator[tuple[Reference, int]]:
         """Yields every version that the member should have, with its number."""
