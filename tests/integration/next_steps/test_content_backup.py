@@ -15,7 +15,7 @@ def keys_in(folder: Path) -> int:
 def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     user: User, start_devnet: Callable[..., Path]
 ):
-    devnet = start_devnet(2, "--protocol", "3")
+    devnet = start_devnet(1, "--protocol", "3")
     node, access, at = devnet / "nodes/utility-1", ("--devnet", devnet), ("--dir", devnet)
     config, own = node / "node.toml", ("--for", "member:utility", *access)
     backup = ("node", "backup", "--node", "utility-1", "saved", *access)
@@ -37,6 +37,7 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     user.follow(Step.RESTORE_CONTENT, saved)
     user.fail("should have been destroyed", "node", "audit", node / "data")
 
+    shutil.rmtree(node / "data/chain")  # like a new node, it goes through all earlier states
     user.type("devnet", "up", "--detach", *at)
     assert "4217" in user.type("twin", "get", "kept", *access)
     assert "7319" in user.type("twin", "samples", "kept", "pulse", *access)

@@ -6,6 +6,7 @@ from tests.support.reference.second_implementation import (
     Ledger,
     Map,
     State,
+    Transaction,
     authors_of,
     domain,
     encode,
@@ -75,7 +76,8 @@ class Counting(Ledger):
         self.allowances = get(self.state, "allowances") or {}
         return super()._execute_transactions(transactions)
 
-    def consumed(self, before: State, raw: bytes, body: Any, outcome: list[Any]) -> None:
+    def consumed(self, before: State, raw: bytes, done: Transaction, outcome: list[Any]) -> None:
+        body = done.body
         author = authors_of(before, body, self.time_us)[0]
         general = self.allowances.get("daily_bytes")
         if not (allowance := self.allowances.get(f"daily_bytes/{author.member}", general)):
@@ -90,6 +92,8 @@ class Counting(Ledger):
                 counter = f"upkeep/{author.role}"
             elif outcome[1] == "REJECTED":
                 counter = f"essential/{author.role}"
+        effects = [done.effect_bytes[event[3]] for event in outcome[2] if event[3:]]
+        receipt = encode([1, *outcome, effects] if effects else [1, *outcome])
         growth = max(0, length_of(self.state) - length_of(before))
-        new[counter] = new.get(counter, 0) + 200 + len(raw) + len(encode([1, *outcome])) + growth
+        new[counter] = new.get(counter, 0) + 200 + len(raw) + len(receipt) + growth
         self.state = self.state | {key: encode(new | {"day": today})}

@@ -249,5 +249,6 @@ class Approvals(Binding):
             names, raw = list(map(author_of, answers)), operation.SerializeToString()
             effect = [self.id, index, names, self.salt, raw, number]
             self.history_id = domain("effect", encode(effect))
+            self.effect_bytes[self.history_id] = encode(effect)
             events.append([*self.perform(operation), self.history_id])
         return events

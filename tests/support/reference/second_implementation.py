@@ -1365,7 +1365,7 @@ class Ledger:
                     self.state, new_set = transaction.state, new_set or transaction.new_set
                 except (RefusedError, RejectedError, struct.error):
                     outcome = [transaction.id, "REJECTED", []]
-                self.consumed(before, raw, body, outcome)
+                self.consumed(before, raw, transaction, outcome)
                 all_work += transaction.rule_work
                 self.consumed_work += work + transaction.rule_work
             receipts.append(encode([1, *outcome]))
@@ -1375,7 +1375,7 @@ class Ledger:
             store_consortium(self.state, consortium | {"set_number": consortium["set_number"] + 1})
         return receipts
 
-    def consumed(self, before: State, raw: bytes, body: Any, outcome: list[Any]) -> None:
+    def consumed(self, before: State, raw: bytes, done: "Transaction", outcome: list[Any]) -> None:
         """What later versions do after a transaction that has used up its id."""
 
     def read(self, raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
@@ -1489,6 +1489,7 @@ class Transaction:
         self.authors: list[Author] = []
         self.new_set, self.rule_work, self.most_work = False, 0, limits["max_block_work"] // 2
         self.history_id, self.salt = self.id, body.salt  # an effect has its own
+        self.effect_bytes: dict[bytes, bytes] = {}
 
     def execute(self) -> list[Event]:
         """Executes all operations and returns their events; refuses when one is rejected."""

@@ -479,6 +479,7 @@ class WithRules(RuleOperations):
         self.salt = salted(seed, self.operation, "effect")
         raw = encode([self.id, self.operation, rule.version, self.salt, canonical(operation)])
         self.history_id = domain("effect", raw)
+        self.effect_bytes[self.history_id] = raw
         self.pay(len(raw) + work)
         if rule.tree["kind"] == "derive" and self.record_of(rule.twin_id)["retired"]:
             raise RejectedError

@@ -106,7 +106,7 @@ class Review:
                 self.again_at_us.append(due_us)
                 continue
             with suppress_codes(Code.BAD_SEGMENT):
-                numbers = _missing_segments(held.open(*day, seal).file)
+                numbers = missing_segments(held.open(*day, seal).file)
                 omitted = sorted(each for each in numbers if 0 < each <= seal.segments)
                 held.note_replaced(day, Replaced(seal.root, seal.segments, omitted))
                 return seal, set(omitted)
@@ -159,7 +159,7 @@ class Review:
             self.again_at_us.append(last_us + OVERDUE_US)
 
 
-def _missing_segments(seal: SegmentFile) -> set[int]:
+def missing_segments(seal: SegmentFile) -> set[int]:
     """Returns the segments of which a seal lacks bytes. It reads all of it, but hashes little."""
     numbers = set[int]()
     for number in range(len(seal.rows)):

@@ -35,7 +35,14 @@ VERSION: Final = 3
 _SERIES: Final = "telemetry/"
 _FIRST_RECORDS: Final = (b"private", ALLOWANCES_KEY)
 """A state without a key that begins so has nothing of protocol 3."""
-_NEW_STATE: Final = (*_FIRST_RECORDS, ALLOWANCE_USED, b"twin-number/", b"collection", b"former-")
+_NEW_STATE: Final = (
+    *_FIRST_RECORDS,
+    ALLOWANCE_USED,
+    b"twin-number/",
+    b"collection",
+    b"former-",
+    b"unseen/",
+)
 _NEW_EVENTS: Final = frozenset(
     [*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]  # they stand last
 )
