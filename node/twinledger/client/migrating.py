@@ -236,6 +236,12 @@ class Migration:
             if not (each.erased or is_file(each.path))
             and is_reinterpreted(old.parts, new.parts, each.path.partition("/")[2])
         }
+        private |= {
+            f"telemetry/{each.name}": _PRIVATE
+            for each in twin.private_series
+            if not all(it.erased for it in each.bindings)
+            and is_reinterpreted(old.parts, new.parts, each.name)
+        }
         return private | {
             key: f"{inner} {problem}; {advice}"
             for key, path, value, advice in kept

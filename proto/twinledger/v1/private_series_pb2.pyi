@@ -28,6 +28,7 @@ class BindSeries(google.protobuf.message.Message):
     REOPENS_FIELD_NUMBER: builtins.int
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    AS_OF_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
     keep_days: builtins.int
@@ -40,6 +41,10 @@ class BindSeries(google.protobuf.message.Message):
     """Compare-and-set, as in UpdateTwin."""
     observed_at_us: builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
+    as_of: builtins.int
+    """Fails with COLLECTION_CHANGED if a series that it changes has changed after this height, at
+    which its author read the readers. 0: no such condition.
+    """
     @property
     def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The series, strictly ascending."""
@@ -59,9 +64,10 @@ class BindSeries(google.protobuf.message.Message):
         reopens: builtins.bool = ...,
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
+        as_of: builtins.int = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "keep_days", b"keep_days", "observed_at_us", b"observed_at_us", "readers", b"readers", "reopens", b"reopens", "replaces", b"replaces", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "as_of", b"as_of", "expected_version", b"expected_version", "keep_days", b"keep_days", "observed_at_us", b"observed_at_us", "readers", b"readers", "reopens", b"reopens", "replaces", b"replaces", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload

@@ -85,3 +85,21 @@ def test_a_private_model_takes_no_public_sample_until_it_is_ended(site):
     assert code_of(ledger.submit, *both) is Code.SERIES_IS_PRIVATE
     ledger.models.end_private("Ward")
     assert ledger.submit(*both).committed
+
+
+def test_a_migration_does_not_change_the_unit_of_private_samples(site):
+    ledger = site.client()
+    for version, unit in ((1, "degreeCelsius"), (2, "kelvin")):
+        part = {
+            "@type": ["Telemetry", "Temperature"],
+            "name": "t",
+            "schema": "double",
+            "unit": unit,
+        }
+        head = {"@context": "dtmi:dtdl:context;2", "@id": f"dtmi:utility:Oven;{version}"}
+        ledger.models.add({**head, "@type": "Interface", "contents": [part]})
+    ledger.submit(
+        op.create_twin("e", model="dtmi:utility:Oven;1"), op.bind_series("e", ["t"], [US])
+    )
+    with pytest.raises(LedgerError, match="it is private, and its unit"):
+        ledger.twins.migrate("e", "dtmi:utility:Oven;2")

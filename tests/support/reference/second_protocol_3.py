@@ -311,6 +311,8 @@ class Readers(Records):
             if current == [new.collection]:
                 continue
             need((m.replaces or not current) and len(bindings) < 128)
+            record = get(self.state, f"private/{m.twin_id}/telemetry/{name}")
+            need(not (record and m.as_of) or record["origin"]["height"] <= m.as_of)
             old[name] = self.bindings(m.twin_id, name)
             private["series"] += [] if bindings else [name]
             for each in bindings:

@@ -77,7 +77,7 @@ class NamedSeries:
             after = before | readers, days if keep_days is None else keep_days
             if current is None or after != (before, days):
                 alike[after].append(name)
-        bind = partial(operations.bind_series, replaces=True)
+        bind = partial(operations.bind_series, replaces=True, as_of=self._twin.height)
         return [
             each
             for (named, days), names in alike.items()

@@ -17,12 +17,13 @@ def bind_series(
     keep_days: int = 0,
     replaces: bool = False,
     reopens: bool = False,
+    as_of: int = 0,
     expected_version: int | None = None,
 ) -> Operation:
     """Makes series private. One of the readers must be of the twin's owner.
 
     With `replaces`, private ones get these readers from now on. With `reopens`, an erased period
-    takes samples again.
+    takes samples again. With `as_of`, it fails if their readers have changed after that height.
     """
     return Operation(
         bind_series=private_series_pb2.BindSeries(
@@ -32,6 +33,7 @@ def bind_series(
             keep_days=keep_days,
             replaces=replaces,
             reopens=reopens,
+            as_of=as_of,
             expected_version=expected_version,
         )
     )

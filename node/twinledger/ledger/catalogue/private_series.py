@@ -23,7 +23,7 @@ PRIVATE_SERIES: dict[Code, Entry] = {
     ),
     Code.COLLECTION_CHANGED: Entry(
         "The readers, rights or model of a private series changed while it was written",
-        "Nothing was recorded. Send the samples again.",
+        "Nothing was changed. Send the samples, or the change of readers, again.",
         STATE,
     ),
     Code.BAD_SEGMENT: Entry(

@@ -186,9 +186,11 @@ class Screening:
             self._without_content.forget(twin_ids)
             self.progress = self.progress._replace(blocks=self.progress.blocks + 1)
         if self._series.executed(execution):
-            now = self.progress
-            self.progress = Progress(now.blocks + 1, now.screenings + 1)
-            if self.pool.waiting or execution.left_over:  # screened before this block
+            # What waits was screened before this block. A follower leaves that to the leader, or
+            # a run of such blocks would keep it from forwarding.
+            now, leads = self.progress, self.replica.leads
+            self.progress = Progress(now.blocks + 1, now.screenings + int(leads))
+            if leads and self.pool.waiting:
                 self._screened_under = None
         self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
         self.replica.unexecuted_binds.executed(execution.header.height)

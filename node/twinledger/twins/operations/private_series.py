@@ -179,7 +179,7 @@ class _Edit:
         if needed := tuple(sorted(filter(must_sign, rules))):
             is_shown = self.guard.shows_twin(series_leaf_key(series))
             rule = rules[needed[0]] if is_shown else "a rule"
-            action = f"{rule} reads {self.part(series)}, and this changes who else does"
+            action = f"{rule} reads {self.part(series)}, and this makes it private or takes it from a party"
             require_parties(self.state, Terms(parties=needed), self.context, action)
 
     def store(self, name: str, number: int, after: Iterable[SeriesBinding]) -> None:
@@ -214,7 +214,7 @@ def bind(state: StateDraft, message: BindSeries, context: Context) -> Event:
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, BAD_READERS, READER_LEFT, MODEL_VIOLATION, READERS_DIFFER,
-            PARTY_MISSING or TOO_MANY_SERIES.
+            COLLECTION_CHANGED, PARTY_MISSING or TOO_MANY_SERIES.
     """
     twin = load_active_twin(state, TwinId(message.twin_id))
     edit = _Edit(state, twin, message, context)
@@ -301,6 +301,9 @@ def _check_changed(
 def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
     if (series := edit.before[name]) is None:
         return
+    if 0 < message.as_of < series.origin.height:  # or it could bring a removed reader back
+        detail = f"{edit.part(name)} has changed since block {message.as_of}"
+        raise LedgerError(Code.COLLECTION_CHANGED, detail)
     if (current := series.current) and not message.replaces:
         detail = edit.part(name)
         if edit.guard.shows(series_leaf_key(name)):

@@ -70,6 +70,15 @@ def test_a_late_sample_never_reaches_a_removed_reader():
     assert chain.outcome(segment(chain)) == "COMMITTED"
 
 
+def test_a_sharing_that_was_overtaken_brings_no_removed_reader_back():
+    chain = after(bind(US, THEM), chain=Both())
+    longer = bind(US, THEM, keep_days=9, replaces=True, as_of=chain.newest.header.height)
+    assert (
+        chain.outcome(op.unshare_series("pump", ["flow"], [THEM]), longer) == "COLLECTION_CHANGED"
+    )
+    assert chain.outcome(longer) == "COMMITTED"
+
+
 def test_after_a_sale_each_owner_writes_and_erases_only_its_own_period():
     chain = after(bind())
     assert at(chain, 1, SELL, bind(THEM), by=BOTH).committed

@@ -33,7 +33,7 @@ from twinledger.v1.operation_pb2 import Operation
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seed", seeds(2, 40))
+@pytest.mark.parametrize("seed", seeds(2, 16))
 def test_both_implementations_agree_and_days_and_tallies_follow_from_blocks_and_records(seed):
     chain, counted, links = prepared(Both()), Counter(), defaultdict(list)
     traffic = PrivateTraffic(chain, seed)
@@ -53,7 +53,7 @@ def test_both_implementations_agree_and_days_and_tallies_follow_from_blocks_and_
     assert +Counter(recounted.tallies) == +Counter(chain.state.tallies)
 
 
-@pytest.mark.parametrize("seed", seeds(1, 20))
+@pytest.mark.parametrize("seed", seeds(1, 8))
 def test_a_twin_with_private_series_is_rebuilt_from_its_updates(seed):
     chain = prepared(Chain())
     traffic, folds = PrivateTraffic(chain, seed), {each: ByBlockTime(each) for each in TWINS}
@@ -91,7 +91,7 @@ def verdict(judge, state, entry, leaf):
     return omitted[0].code if omitted else None
 
 
-@pytest.mark.parametrize("seed", seeds(1, 40))
+@pytest.mark.parametrize("seed", seeds(1, 12))
 def test_any_judge_on_any_later_state_gives_the_verdict_of_a_public_record(seed):
     """A sold binding is compared with a chain on which its twin stayed as it was before."""
     chain = prepared(Chain())

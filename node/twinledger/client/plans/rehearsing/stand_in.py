@@ -173,6 +173,8 @@ class StandIn:
         if twin is not None:
             leaves = {f"{it.section}/{it.path}": Leaf(it.value, NO_TIME) for it in twin.properties}
             series = {SERIES + it.name: Leaf(it.value, it.latest_us) for it in twin.series}
+            for private in twin.private_series:  # rules do not see its public samples either
+                series.pop(SERIES + private.name, None)
             self.leaves = self._stored = leaves | series
             self._written_us = {SERIES + it.name: it.origin.block_time_us for it in twin.series}
             self.relationships = {(it.name, it.target_id): None for it in twin.relationships}
