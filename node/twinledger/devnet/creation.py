@@ -99,10 +99,7 @@ def create(
     write_new_file(genesis_path(path), genesis.raw)
     settings = {**(settings or {}), "transport": {"insecure": insecure}}
     for node in nodes:
-        own = dict(settings)
-        if protocol > STABLE_VERSION:  # otherwise a released node must be able to read the file
-            own["content"] = {"mirrors": [f"{node.member}/mirror"], **own.get("content", {})}
-        _make_node(path, node, genesis.raw, own)
+        _make_node(path, node, genesis.raw, settings)
     profile = Profile.of_genesis(genesis, insecure=insecure)
     # All nodes are equally near. If all clients start at the same one, each reads the writes of the
     # previous one.

@@ -15,7 +15,7 @@ from twinledger.files import durable, paths
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName, owner_of
+from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
 from twinledger.storage.folder.data_folder import DataFolder
 
@@ -108,8 +108,6 @@ def config_text(
     """
     client, peer = listen
     content = _recorded("content", "folder") + _recorded("content", "keys_folder")
-    if member := owner_of(record.node_id):
-        content += f"mirrors = {json.dumps([f'{member}/mirror'])}\n"
     return _CONFIG.format(
         id=json.dumps(record.node_id),
         client=json.dumps(client or record.client_address),

@@ -124,7 +124,7 @@ class ContentSection(Section):
     mirrors: list[Annotated[str, StringConstraints(pattern=f"^{IDENTITY_PATTERN}$")]] = Field(
         default_factory=list
     )
-    """The identities of this member's mirrors. On their word, a seal replaces its segments."""
+    """The identities on whose word a seal replaces its segments; without any, MEMBER/mirror."""
 
 
 class ConsensusSection(Section):

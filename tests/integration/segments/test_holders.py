@@ -183,7 +183,7 @@ def test_the_scrub_has_a_damaged_file_fetched_again(ward):
 
 
 def test_a_seal_replaces_its_segments_only_on_the_word_of_a_named_mirror(ward, monkeypatch):
-    ward.ledger.admit("insurer/mirror", Role.AUDITOR)
+    ward.ledger.admit("insurer/archive", Role.AUDITOR)
     for first in (10, 20):
         ward.write(first)
     second, node = ward.entries()[1], ward.node("insurer")
@@ -192,17 +192,19 @@ def test_a_seal_replaces_its_segments_only_on_the_word_of_a_named_mirror(ward, m
     ward.review("clinic")
     assert 10 in ward.values("clinic")
     assert ward.run(ward.transport("insurer").used_seal(*ward.day, ward.record)) is None
-    ward.answer("insurer/mirror")
+    ward.answer("insurer/archive")
     remaining = [20, 21, 22, 30, 31, 32, 50, 51, 52]
     ward.until_it_has("clinic", remaining)
     ward.review("insurer")
     assert 10 in ward.values("insurer")
     assert "content.mirrors" in " ".join(node.warnings())
-    monkeypatch.setattr(node.held, "mirrors", {"insurer/mirror"})
+    monkeypatch.setattr(node.held, "mirrors", {"insurer/archive"})
     ward.review("insurer")
     assert ward.values("insurer") == remaining
-    ward.seal(60, copies=1)
+    ward.ledger.admit("clinic/mirror", Role.AUDITOR)
+    ward.seal(60, name="clinic/mirror", copies=1)
     ward.answer()
+    ward.until_it_has("clinic", [60, 61, 62])
     ward.until_it_has("insurer", [60, 61, 62])
     assert len(ward.entries("insurer")) == 3
 

@@ -180,8 +180,9 @@ class HeldSegments:
     def relies_on(self, state: StateView, seal: Seal) -> bool:
         """Returns whether an admin or a named mirror of this member has made or confirmed it."""
         own = [it for it in (seal.sealer, *seal.confirmed) if member_of(it) == self.holdings.member]
+        mirrors = self.mirrors or {f"{self.holdings.member}/mirror"}
         records = filter(None, (find_identity(state, each) for each in own))
-        return any(each.role is Role.ADMIN or each.identity in self.mirrors for each in records)
+        return any(each.role is Role.ADMIN or each.identity in mirrors for each in records)
 
     def replaced(self, day: DayId) -> Replaced:
         """Returns what this node has given up of a day. It trusts that seal for good."""
