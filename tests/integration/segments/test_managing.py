@@ -54,6 +54,7 @@ def test_an_operator_shares_from_now_on_and_unshares_and_erases_beside_content(s
     )
 
 
+@pytest.mark.filterwarnings("ignore:The private samples of b so far")
 def test_seller_and_buyer_each_erase_their_own_period_and_hear_of_the_other(site):
     seller, buyer = site.client(), site.client("maintenance")
     seller.submit(op.create_twin("b"), op.bind_series("b", ["x"], [US]))

@@ -179,7 +179,7 @@ class _Edit:
         if needed := tuple(sorted(filter(must_sign, rules))):
             is_shown = self.guard.shows_twin(series_leaf_key(series))
             rule = rules[needed[0]] if is_shown else "a rule"
-            action = f"{rule} reads {self.part(series)}, and this makes it private or takes it from a party"
+            action = f"{rule} reads {self.part(series)}, and this narrows who gets it"
             require_parties(self.state, Terms(parties=needed), self.context, action)
 
     def store(self, name: str, number: int, after: Iterable[SeriesBinding]) -> None:
