@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
-from typing import Any, BinaryIO, Final
+from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
 
@@ -26,6 +26,7 @@ from twinledger.exchange.tables.table import argument
 from twinledger.files import durable
 from twinledger.files.text import as_signed, as_written
 from twinledger.ledger.content.header import read_chunks
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
@@ -37,11 +38,16 @@ from twinledger.proofs.checking.recovery import check_not_truncated
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.totals import check_samples, order_of_recording
-from twinledger.proofs.series.wording import totals_of
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
 from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.series import totals_of
 from twinledger.twins import state_kinds
+
+if TYPE_CHECKING:
+    from twinledger.proofs.checking import series as series_checks
+else:
+    series_checks = deferred("twinledger.proofs.checking.series")
 
 _FAILURES: Final = {
     Code.PROOF_NOT_ANCHORED: "Nothing shows yet that this file comes from the real ledger: anybody"
@@ -274,7 +280,9 @@ def _agreeing(
 
 def _compare(proven: Proven, samples: SampleFile, *, drops_repeats: bool) -> tuple[int, int, int]:
     """Returns how many samples lie outside the range, hours were sorted, and repeats dropped."""
-    claim = proven.claim.series.digests if proven.claim.series else proven.disclosed
+    claim = (
+        series_checks.digests_of(proven.claim.series) if proven.claim.series else proven.disclosed
+    )
     order, sorted_hours = order_of_recording(
         claim, samples.times_us, samples.values, drops_repeats=drops_repeats
     )

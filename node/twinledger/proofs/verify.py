@@ -43,12 +43,10 @@ from twinledger.proofs.checking.twins import (
 from twinledger.proofs.claims import Claim, HeadClaim
 
 if TYPE_CHECKING:
-    from twinledger.proofs.checking import case, history, reads, transactions
-    from twinledger.proofs.series import checking as series
-    from twinledger.proofs.series import false_seals
+    from twinledger.proofs.checking import case, false_seals, history, reads, series, transactions
 else:
-    false_seals = deferred("twinledger.proofs.series.false_seals")
-    series = deferred("twinledger.proofs.series.checking")
+    false_seals = deferred("twinledger.proofs.checking.false_seals")
+    series = deferred("twinledger.proofs.checking.series")
     case = deferred("twinledger.proofs.checking.case")
     history = deferred("twinledger.proofs.checking.history")
     transactions = deferred("twinledger.proofs.checking.transactions")

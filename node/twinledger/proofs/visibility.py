@@ -24,7 +24,7 @@ from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
 from twinledger.twins.approvals import ApprovalRecord, find_approval
-from twinledger.twins.private.bindings import find_private_series
+from twinledger.twins.private.bindings import find_private_series, find_private_twin
 from twinledger.twins.state_keys import series_leaf_key
 from twinledger.twins.state_kinds import (
     Readers,
@@ -80,6 +80,11 @@ class ProofVisibility:
         """Raises ACCESS_DENIED unless the caller may read a key of a twin's tree."""
         if not self.visibility.reads_leaf(twin_id, key):
             raise _denied("it is hidden from this identity")
+
+    def private_series_keys(self, twin_id: TwinId) -> set[str]:
+        """Returns the keys ``telemetry/SERIES`` of a twin's series that are private."""
+        private = find_private_twin(self.visibility.state, twin_id)
+        return set(map(series_leaf_key, private.series if private else ()))
 
     def hidden_bindings(self, twin_id: TwinId, series: str) -> set[int]:
         """Returns the numbers of a series' bindings of which the caller is no reader.

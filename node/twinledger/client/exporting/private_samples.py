@@ -13,8 +13,8 @@ from twinledger.exchange.archive.manifest import Omission
 from twinledger.exchange.writers.writer import HourOfSamples, Writer
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.checking.several_series import SERIES_MAX, SeveralSeries
 from twinledger.proofs.series.gaps import GapKind
-from twinledger.proofs.series.several import SERIES_MAX, SeveralSeries
 
 _OMISSIONS: Final = {
     GapKind.PRIVATE: Omission.OTHERS_SAMPLES,

@@ -24,8 +24,6 @@ from twinledger.proofs.claims import (
 from twinledger.proofs.visibility import ProofVisibility
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.effects import EffectRecord
-from twinledger.twins.private.bindings import find_private_twin
-from twinledger.twins.state_keys import series_leaf_key
 
 Item = TypeVar("Item")
 
@@ -106,8 +104,7 @@ class Draft:
         twin = TwinId(twin_id)
         self._rights.require_twin(twin)
         # The leaf of a private series has its last public sample, which would pass for the latest.
-        private = find_private_twin(self._rights.visibility.state, twin)
-        stale = set(map(series_leaf_key, private.series if private else ()))
+        stale = self._rights.private_series_keys(twin)
         readable = self._rights.readable_keys(twin, [it.encode() for it in keys if it not in stale])
         piece = self._state(height)
         for part in parts_claim(self._builder, {twin: readable}, height).twins:

@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.client import Proof, Question
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft
 from twinledger.mirror.cases.scope import LARGER, Scope
@@ -13,8 +13,6 @@ from twinledger.mirror.proofs.comparing import header_at
 from twinledger.mirror.proofs.proving import series_attempt
 from twinledger.proofs.series.scope import Scope as Period
 from twinledger.proofs.wording.phrases import moment, name
-from twinledger.twins.private.bindings import find_private_series
-from twinledger.twins.private.collections import find_collection
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 AskNode = Callable[[Question], Proof]
@@ -74,11 +72,7 @@ def _hours(scope: Scope, series: str) -> tuple[int, int]:
     view, from_us = scope.view, scope.request.from_us
     last_us = header_at(view, scope.newest).time_us + SAMPLE_LEAD_US_MAX
     if from_us is None:
-        record = find_private_series(view.state, scope.twin_id, series)
-        own = {each.collection for each in record.bindings} if record else ()
-        collections = [find_collection(view.state, each) for each in own]
-        starts_us = [each.first_day * DAY_US for each in collections if each and each.day_bits]
-        from_us = min([last_us, *starts_us, *readable.earliest_us(view, scope.twin_id, series)])
+        from_us = min([last_us, *readable.earliest_us(view, scope.twin_id, series)])
         from_us -= from_us % HOUR_US
     to_us = last_us + HOUR_US if scope.to_us > last_us else scope.to_us
     return max(from_us + -from_us % HOUR_US, 0), to_us - to_us % HOUR_US

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, Subquery, Table, and_, false, func, or_, select, true, union
 
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -17,7 +18,8 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.private.bindings import find_private_twin
+from twinledger.twins.private.bindings import find_private_series, find_private_twin
+from twinledger.twins.private.collections import find_collection
 from twinledger.twins.series.totals import TotalsKey
 
 BLOCKS: Final = schema.blocks.c
@@ -56,9 +58,15 @@ def private_series_keys(view: View, twin_id: str) -> list[str]:
 
 
 def earliest_us(view: View, twin_id: TwinId, series: str) -> list[int]:
-    """Returns the time of a series' first public sample, if it has any."""
+    """Returns the times before which a private series has no public sample, or no segment."""
+    record = find_private_series(view.state, twin_id, series)
+    if record is None or not view.visibility.reads_series(twin_id, series):
+        return []
+    own = {each.collection for each in record.bindings if each.is_read_by(view.visibility.reader)}
+    collections = [find_collection(view.state, each) for each in own]
+    starts_us = [each.first_day * DAY_US for each in collections if each and each.day_bits]
     query = select(schema.series.c.earliest_us).filter_by(twin_id=twin_id, name=series)
-    return [it for (it,) in view.rows(query) if view.visibility.reads_series(twin_id, series)]
+    return starts_us + [it for (it,) in view.rows(query)]
 
 
 def private_paths(view: View, twin_id: TwinId) -> list[str]:

@@ -33,8 +33,8 @@ from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import approvals
 from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.proofs.checking.series import disclosed_bindings
 from twinledger.proofs.claims import PartsClaim, PropertyClaim, SeriesClaim, StateClaim, TwinClaim
-from twinledger.proofs.series.checking import disclosed_bindings
 from twinledger.proofs.series.gaps import only_by_period
 from twinledger.proofs.series.scope import Scope
 from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.building.series import SeriesDraft
+from twinledger.proofs.checking.false_seals import Comparison
 from twinledger.proofs.claims import DayProof, FalseSealClaim
-from twinledger.proofs.series.false_seals import Comparison
 from twinledger.proofs.series.scope import DayScope
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.days import Day, Seal, SegmentEntry, day_key

@@ -27,6 +27,7 @@ from twinledger.proofs.checking.reads import (
     checked_part,
 )
 from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.series import read_series, series_limits
 from twinledger.proofs.checking.timeline import Happening, timeline_and_links
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.proofs.checking.transactions import check_effects
@@ -40,8 +41,6 @@ from twinledger.proofs.claims import (
     StateClaim,
     ValueProof,
 )
-from twinledger.proofs.series import wording as series_wording
-from twinledger.proofs.series.checking import read_series
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.wording.case import case_limits, case_statements
 from twinledger.proofs.wording.disclosure import disclosure
@@ -99,7 +98,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         facts["discloses"] = list(disclosure(claim, facts, [it.applied for it in happenings]))
     headers = (*state_headers, *block_headers, *[each.header for each in private])
     newest = max(headers, key=lambda each: each.height)
-    of_private = [text for each in private for text in series_wording.limits(each)]
+    of_private = [text for each in private for text in series_limits(each)]
     limits = tuple(dict.fromkeys((*case_limits(facts), *of_private, TRUTH_NOT_PROVEN)))
     return CheckedClaim(newest, tuple(case_statements(facts)), limits, facts)
 

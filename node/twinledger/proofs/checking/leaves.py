@@ -103,6 +103,8 @@ def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
         by_kind[state_kinds.twin_leaf_kind(leaf.key, Code.PROOF_PROPERTY).plural].append(
             leaf_json(leaf)
         )
+    if not by_kind["private_series"]:  # as in the JSON of a twin that was read
+        del by_kind["private_series"]
     return by_kind
 
 

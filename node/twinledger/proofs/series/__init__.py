@@ -1,6 +1,6 @@
-"""Checks proofs of private series; specified in ``docs/formats/segments.md``, "Proofs".
+"""What building and checking a proof of a private series share: ``docs/formats/segments.md``.
 
 Read in this order: ``gaps`` (what an answer lacks), ``result`` (what a proof shows), ``scope`` (the
-keys of a period), ``excerpts`` (one day's seal and segments), ``checking`` (the whole claim),
-``false_seals``, ``wording``. The builder is ``proofs.building.series``.
+keys of a period), ``excerpts`` (one day's seal and segments). Then read ``series`` and
+``false_seals`` in ``proofs.checking`` and ``proofs.building``.
 """

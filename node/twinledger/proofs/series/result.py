@@ -5,11 +5,9 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import to_json, value_to_json
-from twinledger.proofs.checking.totals import ProvenTotals
 from twinledger.proofs.series.gaps import Gap
 from twinledger.segments.leaves import Leaf
 from twinledger.twins.private.bindings import PrivateSeries
@@ -96,15 +94,6 @@ class ProvenSeries:
     def is_complete(self) -> bool:
         """Whether nothing is left out, refused or disputed."""
         return not self.gaps
-
-    @property
-    def digests(self) -> ProvenTotals:
-        """Its hours, for checking a file of samples. Raises NO_HOURLY_TOTALS without samples."""
-        if self.detail != "samples":
-            detail = "for a private series that takes a proof of its samples"
-            raise LedgerError(Code.NO_HOURLY_TOTALS, detail)
-        bounds = Totals(self.totals.from_us, self.totals.to_us)
-        return ProvenTotals(self.twin_id, self.record.name, [bounds, *self.hours, bounds])
 
     def to_json(self) -> dict[str, Any]:
         """Returns the facts of its proof. Only a complete one has the key ``totals``."""

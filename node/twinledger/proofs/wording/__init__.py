@@ -7,5 +7,5 @@ Read in this order: ``phrases`` (names, values and dates), ``operations`` (the w
 of operation), ``leaves`` (those for each kind of a twin's leaves), ``summaries`` (the sentences for
 each kind of claim), ``overviews`` (those in half a page), ``proposals`` (what a proposed change
 means). A case has ``case``, ``entries`` (its timeline), ``links`` and ``disclosure``. ``units`` has
-the symbols of units.
+the symbols of units, and ``series`` the sentences on private series.
 """

@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.names import Section
-from twinledger.proofs.series.wording import main_sentence, series_sentences, source_sentences
 from twinledger.proofs.wording.entries import entry_sentence, is_prompt, timeline_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS
 from twinledger.proofs.wording.links import (
@@ -22,6 +21,7 @@ from twinledger.proofs.wording.links import (
 )
 from twinledger.proofs.wording.operations import property_phrase
 from twinledger.proofs.wording.phrases import moment, name, names, plural, rounded, some, value
+from twinledger.proofs.wording.series import main_sentence, series_sentences, source_sentences
 from twinledger.proofs.wording.totals import corrected, figures_phrase
 from twinledger.twins import state_kinds
 
@@ -80,7 +80,7 @@ def case_statements(facts: Facts) -> Iterator[str]:
             life = f"was at version {twin['version']} and {_life(twin)}"
             yield f"On {_when(state)} the twin {name(twin['id'])}{model} {life}."
             for kind in state_kinds.TABLE.leaf_kinds:
-                for leaf in () if kind is state_kinds.PROPERTY else twin[kind.plural]:
+                for leaf in () if kind is state_kinds.PROPERTY else twin.get(kind.plural, ()):
                     yield f"The ledger then held {LEAF_WORDS[kind.name].present(twin['id'], leaf)}."
     yield from (f"Disclosed: {each}" for each in facts["discloses"])
 

@@ -11,8 +11,8 @@ from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.wire import is_repeated
 from twinledger.proofs.claims import CaseClaim
-from twinledger.proofs.series.wording import disclosure_sentence
 from twinledger.proofs.wording.phrases import listing, moment, name, plural, some
+from twinledger.proofs.wording.series import disclosure_sentence
 from twinledger.twins.effects import Applied
 from twinledger.twins.operations.exposure import path_of
 from twinledger.v1 import operation_pb2

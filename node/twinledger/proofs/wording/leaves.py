@@ -49,9 +49,12 @@ def words_at(key: str) -> LeafWords:
 def count_leaves(twin: dict[str, Any]) -> str:
     """Returns `2 properties and 1 relationship` for a whole twin as JSON."""
     return listing(
-        plural(len(twin[kind.plural]), *(LEAF_WORDS[kind.name].nouns or (kind.name, kind.plural)))
+        plural(
+            len(twin.get(kind.plural, ())),
+            *(LEAF_WORDS[kind.name].nouns or (kind.name, kind.plural)),
+        )
         for kind in state_kinds.TABLE.leaf_kinds
-        if twin[kind.plural] or LEAF_WORDS[kind.name].counts_zero
+        if twin.get(kind.plural, ()) or LEAF_WORDS[kind.name].counts_zero
     )
 
 

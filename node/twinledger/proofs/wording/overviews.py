@@ -341,7 +341,7 @@ def _value_phrases(twin: dict[str, Any]) -> list[tuple[str, int]]:
     """Returns `soh = 83` for each reported value and series, with the height that wrote it."""
     reported = [each for each in twin["properties"] if each["section"] == Section.REPORTED]
     labelled = [(name(each["path"]), each) for each in reported]
-    private = {each["name"] for each in twin["private_series"]}
+    private = {each["name"] for each in twin.get("private_series", ())}
     public = [each for each in twin["series"] if each["name"] not in private]
     labelled += [(f"the latest sample of {name(each['name'])}", each) for each in public]
     return [

@@ -14,7 +14,6 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
-from twinledger.proofs.series.wording import false_seal_sentences, series_sentences
 from twinledger.proofs.wording.approvals import approval_in, approval_sentences, execution_sentences
 from twinledger.proofs.wording.case import case_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
@@ -28,6 +27,7 @@ from twinledger.proofs.wording.phrases import (
     plural,
     value,
 )
+from twinledger.proofs.wording.series import false_seal_sentences, series_sentences
 from twinledger.proofs.wording.totals import totals_sentences
 from twinledger.twins import state_kinds
 from twinledger.twins.effects import EffectRecord
@@ -198,7 +198,7 @@ def _whole(twin: Facts) -> str:
 
 def _leaves(twin: Facts) -> Iterator[str]:
     for kind in state_kinds.TABLE.leaf_kinds:
-        for leaf in twin[kind.plural]:
+        for leaf in twin.get(kind.plural, ()):
             words = LEAF_WORDS[kind.name]
             yield f"The ledger held {words.present(twin['id'], leaf)}. {_origin(words, leaf)}"
 

@@ -20,12 +20,12 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.bundle import decode_claim
+from twinledger.proofs.checking.series import read_series
+from twinledger.proofs.checking.several_series import SeveralSeries, read_several, records_in
 from twinledger.proofs.claims import DayProof, SegmentProof, SeriesClaim
-from twinledger.proofs.series.checking import read_series
 from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.series.scope import Scope
-from twinledger.proofs.series.several import SeveralSeries, read_several, records_in
 from twinledger.twins.private.bindings import PrivateSeries
 
 _PAGE_BYTES_MAX: Final = 1 << 30

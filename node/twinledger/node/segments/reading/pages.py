@@ -19,9 +19,9 @@ from twinledger.proofs.building.permitted_claims import PermittedClaims
 from twinledger.proofs.building.reads import parts_claim, state_claim
 from twinledger.proofs.building.series import SeriesDraft
 from twinledger.proofs.bundle import encode_claim
+from twinledger.proofs.checking.several_series import SERIES_MAX, records_in, spans_of
 from twinledger.proofs.claims import SeriesClaim
 from twinledger.proofs.series.scope import DayScope, Scope, Span, day_scopes
-from twinledger.proofs.series.several import SERIES_MAX, records_in, spans_of
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.tree import meets
 from twinledger.twins.private import bindings

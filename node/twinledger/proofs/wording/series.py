@@ -4,36 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.checking.totals import LIMITS
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.wording import totals as totals_wording
 from twinledger.proofs.wording.phrases import day, moment, name, names, plural, rounded, some
-
-if TYPE_CHECKING:
-    from twinledger.proofs.series.result import ProvenSeries
-
-
-def statements(series: ProvenSeries) -> tuple[str, ...]:
-    """Returns what is proven, in a technical sentence."""
-    gaps = plural(len(series.gaps), "gap") if series.gaps else "no gap"
-    after = f"After the block of height {series.header.height}"
-    return (f"{after} the series had these seals and segments, whose excerpts leave {gaps}.",)
-
-
-def limits(series: ProvenSeries) -> tuple[str, ...]:
-    """Returns what a reader might wrongly take to be proven."""
-    conditional = {
-        "The figures of the whole period: this file has gaps.": series.gaps,
-        "That a seal holds what was sent: that is the word of those who vouch.": series.seals,
-        "That the authors of unsealed data had the right to send it, and that it fits the twin's"
-        " model: that is the word of the proof's maker.": series.authors or series.corrections,
-        LIMITS[0]: series.seals or series.public,
-    }
-    return (*[text for text, holds in conditional.items() if holds], TRUTH_NOT_PROVEN, *LIMITS[1:])
 
 
 def totals_of(facts: dict[str, Any]) -> dict[str, Any]:

@@ -10,10 +10,10 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.series import Records
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import DayProof, FalseSealClaim
 from twinledger.proofs.series import excerpts
-from twinledger.proofs.series.checking import Records
 from twinledger.proofs.series.excerpts import notes_at, require, require_only
 from twinledger.proofs.series.scope import DayScope, Span
 from twinledger.segments.leaves import Figures, Leaf, Omission

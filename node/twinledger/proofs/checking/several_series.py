@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.proofs.checking.reads import checked_part
+from twinledger.proofs.checking.series import Records, day_contents, disclosed_spans
 from twinledger.proofs.claims import PartProof, SeriesClaim
-from twinledger.proofs.series.checking import Records, day_contents, disclosed_spans
 from twinledger.proofs.series.gaps import Gap, merged
 from twinledger.proofs.series.scope import Scope, Span
 from twinledger.segments.leaves import Leaf
