@@ -202,9 +202,11 @@ class Delivery(Courier):
         await self._send_parcels(courier)
         refused: dict[object, tuple[list[Row], LedgerError]] = {}
         for run, reason in courier.refused:
-            if reason.code is not Code.SERIES_ERASED:  # the next round destroys those
+            if reason.code is not Code.SERIES_ERASED:
                 kept = reason if len(refused) < _DETAILED_MAX else LedgerError(reason.code)
                 refused.setdefault((kept.code, kept.detail), ([], kept))[0].extend(run.sources)
+        erased = (run for run, reason in courier.refused if reason.code is Code.SERIES_ERASED)
+        await self._private_rows().destroy([row for run in erased for row in run.sources])
         for own, reason in refused.values():
             await self._set_aside(own, reason)
 

@@ -45,7 +45,6 @@ class PrivateRows:
         self._session, self._store = writer.session, store
         self._on_disk, self._problems = on_disk, problems
         self._terms = KnownTerms(writer.session, None)
-        self._swept: dict[Series, list[range]] = {}
         self._sweep_at = 0.0
         self.courier: Callable[[Privacy], PrivateCourier] = lru_cache(_COURIERS_MAX)(
             lambda privacy: PrivateCourier(writer, privacy._replace(copies=copies), None)
@@ -75,13 +74,17 @@ class PrivateRows:
         for row in rows:
             is_gone = gone and any(row.time_us in each for each in gone.get(row[1:3], ()))
             (erased if is_gone else kept).append(row)
-        if erased:
-            await self._on_disk(self._store.destroy, erased)
-            self._report(len(erased), erased[-1].subject)
+        await self.destroy(erased)
         return kept
 
+    async def destroy(self, rows: Sequence[Row]) -> None:
+        """Destroys rows of the queue, and reports that."""
+        if rows:
+            await self._on_disk(self._store.destroy, rows)
+            self._report(len(rows), rows[-1].subject)
+
     async def sweep(self, marks: Callable[[], Mapping[str, bytes]]) -> None:
-        """Now and then does that to the whole file, and to the `marks` that could tell a value."""
+        """Now and then erases in the whole file, also the `marks` that could tell a value."""
         if time.monotonic() < self._sweep_at:
             return
         store = self._store
@@ -92,15 +95,22 @@ class PrivateRows:
             series = await self._on_disk(store.private_series)
             await self._terms.refresh(by_twin(series))
             gone = _gone(self._terms, series)
-            if new := {key: each for key, each in gone.items() if self._swept.get(key) != each}:
-                for twin_id, name in new:
-                    self._problems.resolve(Row(Kind.SAMPLE, twin_id, name, 0, b"").subject)
-                await self._on_disk(store.note, self._problems.open)
-                if count := await self._on_disk(store.erase, new, marks()):
-                    self._report(count, "readings that waited or were set aside")
-            self._swept = gone
+            if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
+                await self._erase(new, marks())
             self._problems.resolve(_ERASED, quiet_seconds=2 * _SWEEP_SECONDS)
         self._sweep_at = time.monotonic() + _SWEEP_SECONDS
+
+    async def _erase(self, gone: Mapping[Series, list[range]], marks: Mapping[str, bytes]) -> None:
+        for twin_id, name in gone:
+            self._problems.resolve(Row(Kind.SAMPLE, twin_id, name, 0, b"").subject)
+        await self._on_disk(self._store.note, self._problems.open)
+        try:
+            if count := await self._on_disk(self._store.erase, gone, marks):
+                self._report(count, "readings that waited or were set aside")
+        except LedgerError as error:  # only sending can make room; the next sweep tries again
+            self._problems.report(_ERASED, error)
+        else:
+            self._store.private.erased.update(gone)
 
     def _report(self, count: int, detail: str) -> None:
         error = LedgerError(Code.SERIES_ERASED, detail, next_step=_ERASED_STEP)

@@ -47,11 +47,13 @@ class PrivateTable:
 
     Attributes:
         series: Its content. Any thread may look a series up.
+        erased: The periods that were erased from the file since it was opened.
     """
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._database = database
         self.series: dict[Series, _Entry] = {}
+        self.erased: dict[Series, list[range]] = {}
 
     def load(self) -> None:
         """Reads the table."""
@@ -114,6 +116,7 @@ class PrivateTable:
             WHERE id NOT IN (SELECT series FROM seen WHERE series NOT NULL)
             EXCEPT SELECT twin, name FROM queue EXCEPT SELECT twin, name FROM rejected"""
         for series in self._database.execute(query).fetchall():
+            self.erased.pop(series, None)
             self._database.execute(
                 "DELETE FROM private WHERE id = ?", (self.series.pop(series).id,)
             )

@@ -48,7 +48,9 @@ async def _play(
     async with AsyncExitStack() as cleanup:
         stage = Stage(devnet, console, cleanup, short=short)
         with stage.step(f"Each member starts its node: {', '.join(story.members)}"):
-            await devnet.up(PATIENCE_SECONDS)
+            views = await devnet.up(PATIENCE_SECONDS)
+            if story.preview:
+                await devnet.upgrade_protocol(views, story.preview)
             if explore:
                 devnet.mirror.start(devnet.layout)
                 stage.say(f"Watch it in a browser: {devnet.mirror.url()}")

@@ -16,3 +16,4 @@ def test_the_insurer_reads_only_during_the_consent_and_erasure_leaves_a_history(
     assert figures["pulses that the assessor reads"] == shared
     assert figures["  the doctor"] == figures["pulses of the other patient"] == pulses
     assert figures["  her twin's id"] != 0, "the search of the folders finds nothing at all"
+    assert figures["private files on the insurer's disk"] != 0

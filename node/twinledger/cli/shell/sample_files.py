@@ -21,6 +21,7 @@ from typing import Final
 from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
+from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS
 from twinledger.exchange.questions import questions_of
 from twinledger.exchange.records import (
     Gaps,
@@ -109,6 +110,7 @@ class SampleFile:
         notes: How the file was read, if it is more than plain CSV with a time and a value.
         has_small_times: Whether a time is a bare number that hardly means microseconds.
         units: The unit that the file states for a line, if any.
+        is_private: Whether it is an export of private samples.
     """
 
     name: str
@@ -121,6 +123,7 @@ class SampleFile:
     notes: list[str] = field(default_factory=list)
     has_small_times: bool = False
     units: dict[int, str] = field(default_factory=dict)
+    is_private: bool = False
 
     @property
     def words(self) -> dict[int, str]:
@@ -474,6 +477,7 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
     }
     samples.texts = [written(cells[each]) for each in samples.lines]
     samples.zoneless = reader.times.is_utc_assumed
+    samples.is_private = PRIVATE_COLUMNS[-1] in table.header
     return samples
 
 

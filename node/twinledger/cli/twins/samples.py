@@ -342,7 +342,9 @@ async def _import(
 ) -> _Recorded:
     """Records the samples of a file that the series lacks, or simulates that."""
     _check_not_ahead(ledger, series, file)
-    if write := await private_write(ledger, twin_id, series, sending.privacy):
+    was_private = any(each.is_private for each in (file, *source.readings()))
+    privacy = sending.privacy.enforced if was_private else sending.privacy
+    if write := await private_write(ledger, twin_id, series, privacy):
         return await _import_private(ledger, twin_id, write, source, file, sending)
     file, indexes, changes, left_out = await _lacking(
         ledger, twin_id, series, source, file, sending

@@ -75,7 +75,7 @@ class PrivatePlan:
         for key, series in staging.series.items():
             if asked.is_asked or series.was_private or self._terms(series).is_private:
                 staging.private.add(key)
-        staging.privacy = asked._replace(readers=asked.readers or ())
+        staging.privacy = asked.enforced
 
     async def _foresee(self, twin_ids: Collection[str]) -> None:
         """Gives the twins that the import creates the terms that they will have."""

@@ -255,6 +255,10 @@ class Planner:
                 refuses=False,
                 is_thorough=is_thorough,
             )
+        if self._session.has_protocol_3:
+            async with best_effort(self._session, seconds):
+                plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
+                findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
 
     def forget(self, operations: Sequence[Operation]) -> None:

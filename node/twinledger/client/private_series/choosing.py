@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.private_series.write_terms import Binding, SeriesTerms
+from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code
 from twinledger.twins.private.collections import collection_id
 
@@ -76,6 +77,8 @@ class Chooser(NamedTuple):
         if new.readers and self.names(new):
             return new
         readers = asked.completed(new.owner, self.member, self.subjects)
+        if len(readers) > READERS_MAX:
+            return Fault(Code.BAD_READERS, f" would have more than {READERS_MAX}")
         if not terms.manages:
             if new.readers:
                 return _differs(new)

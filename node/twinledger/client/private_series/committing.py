@@ -62,6 +62,9 @@ async def commit_parcels(
             return False
         await send(WritePlan(tuple(operations)), lifetimes())
     except LedgerError as error:
+        if error.code is Code.SERIES_ERASED and not expires_at_us:  # the terms will soon agree
+            await asyncio.sleep(_MARGIN_US / SECOND_US)
+            return False
         # A node's word is not enough to sign the same samples again.
         has_expired = isinstance(error, Expired) and clock.now_us > expires_at_us
         if has_expired or error.code is Code.COLLECTION_CHANGED:

@@ -179,9 +179,8 @@ class PrivateCourier:
         try:
             if not await commit_parcels(self._writer, parcels, partial(send, runs), *terms):
                 return False
-        except LedgerError as error:
-            is_final = isinstance(error, Rejected) or error.code is Code.SERIES_ERASED
-            if self._is_strict or not is_final:
+        except Rejected as error:
+            if self._is_strict:
                 raise
             self.refused += [Refusal(each, error) for each in runs]
         for _ in parcels:

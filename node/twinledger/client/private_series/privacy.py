@@ -47,6 +47,11 @@ class Privacy(NamedTuple):
         """Whether all its samples are private."""
         return self.readers is not None
 
+    @property
+    def enforced(self) -> "Privacy":
+        """The same for samples that must not be public, even if no reader is named."""
+        return self._replace(readers=self.readers or ())
+
     def completed(
         self, owner: str, own: str = "", subjects: Collection[str] = ()
     ) -> tuple[str, ...]:

@@ -8,9 +8,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import Code, Ledger, Permission
+from twinledger.client import Code, Ledger, Permission, Samples
 from twinledger.demos.patient.recording import WINDOW_SECONDS, Window, load_windows
 from twinledger.demos.stage import ACCEPTED, PATIENCE_SECONDS, Ending, Figure, Stage, Story
+from twinledger.ledger.errors import suppress_codes
 
 MEMBERS: Final = ("clinic", "insurer", "maker")
 DOCTOR: Final = "clinic/doctor"
@@ -18,14 +19,13 @@ MONITOR: Final = "clinic/monitor"
 ASSESSOR: Final = "insurer/assessor"
 SALES: Final = "insurer/sales"
 INSURED: Final = f"identity:{ASSESSOR}"
-PULSE: Final = "reported/pulse"
-HIS: Final = "the other patient's"
-_REFUSALS: Final = {
-    Code.NOT_A_READER,
-    Code.CONTENT_ERASED,
-    Code.CONTENT_NOT_FOUND,
+PULSE: Final = "telemetry/pulse"
+_REFUSALS: Final = (
+    Code.SERIES_IS_PRIVATE,
+    Code.SERIES_ERASED,
     Code.TWIN_NOT_FOUND,
-}
+    Code.ACCESS_DENIED,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,29 +63,28 @@ async def play(stage: Stage) -> Ending:
 
     with stage.step("The monitor reports each pulse to the clinic and the insurer's assessor"):
         shared = ada.windows[: 2 * len(ada.windows) // 3]
-        await _report(monitor, ada, shared, readers=["member:clinic", INSURED])
-        await _report(monitor, ben, ben.windows, readers=["member:clinic", INSURED])
+        await _report(monitor, ada, shared)
+        await _report(monitor, ben, ben.windows)
         await doctor.linearize()
         await doctor.content.attach(ben.twin, ben.windows[-1].picture(), name="pulse-wave.png")
-        held = len(shared) + len(ben.windows)
         figures = [
             await _reads("pulses that the assessor reads", stage, ASSESSOR, ada, len(shared)),
             await _reads("  the insurer's sales staff", stage, SALES, ada, 0),
             await _reads("  the admin of the monitor's maker", stage, "maker/admin", ada, 0),
-            Figure("values on the insurer's disk", _keys(stage, "insurer"), held),
+            Figure("private files on the insurer's disk", _keys(stage, "insurer")),
             Figure("  on the maker's", _keys(stage, "maker"), 0),
         ]
 
     with stage.step(f"{ada.name} ends her consent today; the treatment goes on"):
         figures += await _end_consent(stage, clinic, monitor, ada, ada.windows[len(shared) :])
         kept = len(ben.windows)
-        figures += [Figure("  values on the insurer's disk", _keys(stage, "insurer"), kept, HIS)]
+        figures += [
+            await _reads("  the assessor, of the other patient", stage, ASSESSOR, ben, kept)
+        ]
 
     with stage.step("She is discharged, and asks for everything to be erased"):
         figures += await _erase(stage, doctor, ada)
         figures += [
-            # His name and his picture are values too.
-            Figure("values on the clinic's disk", _keys(stage, "clinic"), kept + 2, HIS),
             await _reads("pulses of the other patient", stage, DOCTOR, ben, kept),
         ]
     return Ending(figures, view=f"/twins/{ben.twin}")
@@ -97,17 +96,13 @@ async def _consent(clinic: Ledger, patient: Patient, until: datetime) -> None:
     )
 
 
-async def _report(
-    monitor: Ledger, patient: Patient, windows: Sequence[Window], readers: Sequence[str]
-) -> None:
+async def _report(monitor: Ledger, patient: Patient, windows: Sequence[Window]) -> None:
     """Sends a pulse for each window, dated as if the last had just ended."""
     await monitor.linearize()
     now = datetime.now(UTC)
-    for to_come, window in zip(reversed(range(len(windows))), windows, strict=True):
-        observed_at = now - timedelta(seconds=to_come * WINDOW_SECONDS)
-        await monitor.content.set(
-            patient.twin, {"pulse": window.pulse}, readers=readers, observed_at=observed_at
-        )
+    times = [now - timedelta(seconds=each * WINDOW_SECONDS) for each in range(len(windows))]
+    pulses = Samples(reversed(times), [each.pulse for each in windows])
+    await monitor.twins.record(patient.twin, {"pulse": pulses}, readers=[INSURED])
 
 
 async def _end_consent(
@@ -116,12 +111,13 @@ async def _end_consent(
     await _consent(clinic, patient, until=datetime.now(UTC))
     expired = await _reads("after consent: the assessor reads", stage, ASSESSOR, patient, 0)
     stage.say("The insurer's node now refuses its assessor. But it still has the values.")
-    await clinic.content.unshare(patient.twin, "pulse", [INSURED])
-    await clinic.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
+    await stage.run("twin", "unshare", patient.twin, "pulse", INSURED)
+    await clinic.linearize()
+    await clinic.content.holders(patient.twin, wait=True, timeout_seconds=PATIENCE_SECONDS)
     stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
     await monitor.linearize()
     for window in later:  # not dated back, or they would lie before the consent's end
-        await monitor.content.set(patient.twin, {"pulse": window.pulse}, readers=["member:clinic"])
+        await monitor.twins.record(patient.twin, {"pulse": [(datetime.now(UTC), window.pulse)]})
     return [
         expired,
         await _reads("  the insurer's admin", stage, "insurer/admin", patient, 0),
@@ -132,7 +128,9 @@ async def _end_consent(
 async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]:
     await stage.run("twin", "erase", patient.twin, "--all", "--yes", "--as", DOCTOR)
     await doctor.linearize()
-    statuses = await doctor.content.wait(patient.twin, timeout_seconds=PATIENCE_SECONDS)
+    statuses = await doctor.content.holders(
+        patient.twin, wait=True, timeout_seconds=PATIENCE_SECONDS
+    )
     owed = sum(holder.owes_deletion for status in statuses for holder in status.holders)
     await stage.run("twin", "prove", patient.twin, "--history", "--out", "history.proof")
     verdict = await stage.attempt("Her history", stage.verify("history.proof"))
@@ -147,22 +145,16 @@ async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]
 
 async def _reads(name: str, stage: Stage, identity: str, patient: Patient, expected: int) -> Figure:
     """Counts the pulses that an identity can read and that are the ones in the recording."""
-    clinic, reader = await stage.connect("clinic/admin"), await stage.connect(identity)
-    # Every member sees that there are versions, so the reader asks its node for each of them.
-    updates = [each async for each in clinic.twins.history(patient.twin)]
-    versions = [
-        each.opened.reference for each in updates if each.opened and each.opened.path == PULSE
-    ]
-    opened = await reader.content.open(versions)
-    for each in opened:
-        if each.error and each.error.code not in _REFUSALS:
-            raise each.error
-    pairs = zip(opened, patient.windows, strict=False)
-    return Figure(name, sum(one.has_value and one.value == w.pulse for one, w in pairs), expected)
+    reader, samples = await stage.connect(identity), Samples()
+    await reader.linearize()
+    with suppress_codes(*_REFUSALS):
+        samples = await reader.twins.samples(patient.twin, "pulse")
+    pairs = zip(samples.values, patient.windows, strict=False)
+    return Figure(name, sum(value == window.pulse for value, window in pairs), expected)
 
 
 def _keys(stage: Stage, member: str) -> int:
-    """Returns the number of keys to private values in a member's folder, one for each version."""
+    """Returns the number of keys in a member's folder: one for each segment or private value."""
     layout = stage.devnet.layout
     folder = layout.node_folder(layout.node(f"{member}-1")) / "content-keys"
     return sum(1 for _ in folder.rglob("*.key"))
@@ -178,4 +170,4 @@ def _files_with(stage: Stage, text: str) -> int:
     return count
 
 
-STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play)
+STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play, preview=3)

@@ -66,11 +66,13 @@ def test_a_new_twin_of_a_private_model_is_imported_in_private(site, clinic, tabl
     assert readers(clinic, "crib") == {"pulse": ("all", "member:clinic")}
 
 
-def test_an_exported_private_series_does_not_come_back_in_public(clinic, twin, tmp_path):
+def test_an_exported_private_series_does_not_come_back_in_public(site, clinic, twin, tmp_path):
     file = tmp_path / "private_samples.csv"
     file.write_text(f"time,twin,series,private_value\n2025-03-01T08:00:00Z,{twin},pulse,61\n")
     clinic.imports.load(file)
-    assert (readers(clinic, twin), values(clinic, twin)) == ({"pulse": BOTH[:1]}, [61])
+    options = "--column", "private_value", "--profile", site.profile_file()
+    assert "Private" in invoke("twin", "record", twin, "heat", "--csv", file, *options).output
+    assert readers(clinic, twin) == {"pulse": BOTH[:1], "heat": BOTH[:1]}
 
 
 def test_an_import_with_readers_stops_at_properties_and_unknown_members(clinic, table, tmp_path):

@@ -3,6 +3,7 @@
 import asyncio
 import sqlite3
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
@@ -82,6 +83,11 @@ def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(
     assert (status.recorded, status.rejected, status.discarded) == (2, 0, 2)
     assert not any(each in stored for each in traces)
     assert values(clinic, twin, "word") == ["new"]
+
+
+def test_a_reading_that_is_older_than_its_retention_is_destroyed(site, twin, deliver):
+    status, stored = deliver(Reading(twin, "word", site.now - timedelta(3), SECRET), keep="1d")
+    assert (status.discarded, SECRET.encode() in stored) == (1, False)
 
 
 def test_a_holder_that_is_away_delays_only_its_own_series(site, clinic, twin, deliver, monkeypatch):
