@@ -4,6 +4,8 @@ from twinledger.connectors import Problem, Problems, Reading
 
 
 class OutboxInMemory:
+    has_private_series = False
+
     def __init__(self) -> None:
         self.reports: list[Problem] = []
         self.readings: list[Reading] = []

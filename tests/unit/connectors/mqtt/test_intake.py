@@ -155,3 +155,13 @@ def test_a_list_across_the_change_of_the_clocks_keeps_both_hours() -> None:
 
 def test_a_late_message_in_the_hour_that_repeats_moves_no_other() -> None:
     assert minutes_of(stored_by(LOCAL, *at("02:10", "02:20", "02:10", "02:30"))) == [10, 20, 10, 30]
+
+
+def test_a_private_mapping_gives_its_readers_and_no_problem_quotes_its_value() -> None:
+    mapping = SETTINGS.readings[0].model_copy(update={"readers": ("all",), "keep": "1y"})
+    outbox: Any = OutboxInMemory()
+    outbox.problems = Mock()
+    settings = SETTINGS.model_copy(update={"readings": (mapping,)})
+    asyncio.run(Intake(settings, outbox).store([Message("bare/t", b"0071", 1)]))
+    assert [(each.readers, each.keep) for each in outbox.readings] == [(("all",), "1y")]
+    assert "71" not in outbox.problems.report.call_args.args[1].message
