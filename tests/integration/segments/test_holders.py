@@ -109,6 +109,27 @@ def test_damaged_entries_come_back_from_a_holder_or_from_any_nodes_blocks(
     assert not node.held.lists.extend(ward.day, ward.record, [expected[0].encode()])
 
 
+def test_a_long_day_is_extended_and_read_at_its_end_without_reading_the_rest(ward, monkeypatch):
+    operation, node = ward.stage(*ward.segment(10)), ward.node("clinic")
+    for _ in range(10):
+        ward.client.submit(*[operation] * 8)
+    assert [each.number for each in ward.entries()] == list(range(1, 81))
+    until(lambda: not node.upkeep.lacking(ward.day.collection), "all are taken")
+    earlier, numbers, rows = ward.record, [], entries_module.newest_first
+
+    def counted(folder):
+        for row in rows(folder):
+            if folder == node.held.store._folders(ward.day)[0]:
+                numbers.append(row.number)
+            yield row
+
+    monkeypatch.setattr(entries_module, "newest_first", counted)
+    ward.write(20)
+    ward.read(ward.entries()[-1])
+    assert min(numbers) == 80
+    assert len(node.held.lists.between(ward.day, earlier, 0, 99)) == 80
+
+
 def test_no_block_is_pruned_while_its_entries_cannot_be_stored(ward):
     operation, node = ward.stage(*ward.segment(10)), ward.node("clinic")
     with node.held.store.locked(ward.day) as folder:
