@@ -317,9 +317,10 @@ def _inside(folder: Path, *, deleted: bool = False) -> dict[Process, str]:
     """
     runs = (each for each in running_nodes() if each.folder.parent == folder / "nodes")
     running = {each.process: each.folder.name for each in runs if each.deleted or not deleted}
-    mirror = MirrorProcess(folder)  # it makes its deleted folder again, but not its log
-    if (process := mirror.find()) and not (deleted and mirror.log.exists()):
-        running[process] = MIRROR
+    for member in ("", *(each.name.partition("-")[2] for each in folder.glob(f"{MIRROR}-*/"))):
+        mirror = MirrorProcess(folder, member)  # it makes its deleted folder again, but not its log
+        if (process := mirror.find()) and not (deleted and mirror.log.exists()):
+            running[process] = mirror.folder.name
     return running
 
 

@@ -29,11 +29,13 @@ class MirrorProcess:
     """The mirror of the devnet in `devnet`, which may or may not be running."""
 
     devnet: Path
+    member: str = ""
+    """The member of a further mirror."""
 
     @property
     def folder(self) -> Path:
         """The folder of its database and its log."""
-        return self.devnet / NAME
+        return self.devnet / (f"{NAME}-{self.member}" if self.member else NAME)
 
     @property
     def log(self) -> Path:
@@ -55,9 +57,11 @@ class MirrorProcess:
             return
         with errors_naming(self.folder):
             self.folder.mkdir(mode=0o700, exist_ok=True)
-        node = layout.node_of(layout.default_member)
+        node = layout.node_of(self.member or layout.default_member)
         arguments = [*_PROGRAM, "--devnet", str(self.devnet), "--node", node.client_address]
         arguments += ["--dir", str(self.folder), "--listen", self._address(), "--sign"]
+        if self.member:
+            arguments += ["--as", f"{self.member}/admin"]
         start_detached(arguments, self.log, cwd=self.folder)
 
     def wait(self, seconds: float, *, caught_up: bool = False) -> str:

@@ -42,6 +42,29 @@ _GOALS: Final = (
     ),
     Row("goals", _WIDE + "node_mb", "node's peak memory, MB", at_most(1.2)),
     Row("goals", _WIDE + "mirror_mb", "mirror's peak memory, MB", at_most(1.2)),
+    Row(
+        "private-cost",
+        "node_us",
+        "a reader's node's CPU for a private sample, beside the commit's public one, µs",
+        at_most(0.02),
+        _WIDE + "node_us",
+        "goals",
+    ),
+    Row("private-cost", "other_us", "another member's node's, µs"),
+    Row("private-cost", "mirror_us", "a reader's mirror's, µs"),
+    Row("private-cost", "client_us", "the batcher's, µs"),
+    Row("private-cost", "reader_bytes", "lasting bytes at a reader", Goal(8, True, False)),
+    Row("private-cost", "node_bytes", "of those, at its node"),
+    Row("private-cost", "other_bytes", "at another member's node", Goal(0.3, True, False)),
+    Row("private-cost", "watch_s", "from a reading to a reader's watch, s", Goal(2, True, False)),
+    Row("private-cost", "watch_worst_s", "the longest, s"),
+    Row("private-peak", "rate", "samples a second from columns", Goal(200_000, False, False)),
+    Row("private-proof", "proof_kb", "proof of a month's total, KB", Goal(100, True, False)),
+    Row("private-proof", "proof_s", "making and checking it, s", Goal(5, True, False)),
+    Row("private-endurance", "delay_s", "until mirrors answer, at last, s", Goal(10, True, False)),
+    Row("private-endurance", "delay_worst_s", "the longest, s"),
+    Row("private-endurance", "peak_mb", "the largest process, MB", Goal(1_000, True, False)),
+    Row("private-endurance", "growth", "its last quarter over its second", Goal(1.1, True, False)),
 )
 """They were set against release 1.1.0."""
 _DETAILS: Final = tuple(
@@ -57,7 +80,8 @@ _DETAILS: Final = tuple(
     "--only",
     type=lambda text: chosen(PROBES, text),
     metavar="PROBE,...",
-    help=f"Of {', '.join(PROBES)}. By default the first with --against, and else the others.",
+    help=f"Of {', '.join(PROBES)}. With --against, by default those that have goals; and else all"
+    " but the first.",
 )
 @click.option("--rounds", default=1, type=click.IntRange(1), help="How often a probe runs.")
 @click.option(
@@ -69,7 +93,7 @@ def main(
 ) -> None:
     """Measures what a sample costs with 10,000 series and with 50,000 meters."""
     sides = [Side.of_commit(against), Side()] if against else [Side()]
-    names = only or [name for name in PROBES if (name == "goals") == bool(against)]
+    names = only or ([*dict.fromkeys(it.probe for it in _GOALS)] if against else [*PROBES][1:])
     rows = _GOALS + _DETAILS if against else _GOALS
     comparison = Comparison(circumstances(), against, scale, rows=rows)
     try:

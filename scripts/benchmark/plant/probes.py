@@ -12,8 +12,10 @@ A ledger is aged with one sample in each hour of each series. That gives the sta
 while the blocks and the mirror's samples stay fewer than in a real plant.
 """
 
+import asyncio
 from contextlib import ExitStack
 from functools import partial
+from importlib import import_module
 from itertools import islice
 from pathlib import Path
 from statistics import fmean
@@ -24,7 +26,9 @@ from scripts.benchmark.plant.shapes import AGES, SHAPES
 from scripts.benchmark.plant.site import Site
 from scripts.benchmark.targets.probes import Named, Probe, Scale, prefixed
 from scripts.benchmark.targets.turns import end_turn
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 
+_PRIVATE_PROTOCOL: Final = 3
 _GOAL_TURNS: Final = 2
 _READINGS: Final = {"mqtt": 1, "outbox": 6, "batcher": 1}
 """How many readings of a series each client sends at once."""
@@ -89,8 +93,20 @@ def _probe(cases: list[Case], ages: list[str]) -> Probe:
     return Probe(partial(_measure, cases, ages), turns=len(ages))
 
 
+def _private(name: str, folder: Path, scale: Scale) -> Named:
+    """A commit without private series has no figures, and cannot import their probes."""
+    if _PRIVATE_PROTOCOL not in KNOWN_VERSIONS:
+        return {}
+    measure = getattr(import_module(f"{__package__}.private"), name)
+    return Named(asyncio.run(measure(folder, scale)))
+
+
 PROBES: Final = {
     "goals": _probe([CASES[0]._replace(senders=("batcher", "outbox"))], ["young"] * _GOAL_TURNS),
     **{name: _probe([it for it in CASES if it.shape == name], [*AGES]) for name in SHAPES},
     "copy": Probe(postgres.measure),
+    **{
+        f"private-{name}": Probe(partial(_private, name))
+        for name in ("cost", "peak", "proof", "endurance")
+    },
 }

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 AGES: Final = {"young": 1, "aged": 10}
 """The factors for a plant's young age."""
-_START_SECONDS: Final = 1_704_067_200
+START_SECONDS: Final = 1_704_067_200
 """The beginning of 2024."""
 _NAMES: Final = ("temperature", "pressure", "flow", "current", "vibration")
 
@@ -37,7 +37,7 @@ class Shape(NamedTuple):
         for second in seconds:
             chance = random.Random(second).random  # noqa: S311 - both sides get the same values
             for twin_id in self.twin_ids:
-                time_us = (_START_SECONDS + second) * 10**6 + int(200 * chance()) * 1000
+                time_us = (START_SECONDS + second) * 10**6 + int(200 * chance()) * 1000
                 for name in _NAMES[: self.series]:
                     yield twin_id, name, time_us, int(10_000 * chance()) / 100
 

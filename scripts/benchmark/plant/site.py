@@ -222,22 +222,24 @@ class Site:
     def _lasting_bytes(self) -> _Sizes:
         if self._sizes is None:
             tables = self._ask_mirror("SELECT name, pgsize - unused, pgsize FROM dbstat('main', 1)")
-            self._sizes = _Sizes(self._node_bytes(), {it[0]: it[1:] for it in tables})
+            data = self._devnet.layout.node_folder(self._node) / "data"
+            node = node_bytes(data, self.servers["node"])
+            self._sizes = _Sizes(node, {it[0]: it[1:] for it in tables})
         return self._sizes
 
-    def _node_bytes(self) -> int:
-        """Returns the size of log and chain without replaced values. The journals are bounded."""
-        data = self._devnet.layout.node_folder(self._node) / "data"
-        with tempfile.TemporaryDirectory(dir=self._folder) as folder:
-            os.kill(self.servers["node"], signal.SIGSTOP)  # or a compaction would tear the copy
-            try:
-                time.sleep(0.05)
-                for file in filter(Path.is_file, [*data.glob("log/*"), *data.glob("chain/*")]):
-                    (copy := folder / file.relative_to(data)).parent.mkdir(exist_ok=True)
-                    shutil.copy(file, copy)
-            finally:
-                os.kill(self.servers["node"], signal.SIGCONT)
-            return _live_bytes(Path(folder, "log"), "snappy") + _live_bytes(Path(folder, "chain"))
+
+def node_bytes(data: Path, pid: int) -> int:
+    """Returns the size of log and chain without replaced values. The journals are bounded."""
+    with tempfile.TemporaryDirectory(dir=data.parent) as folder:
+        os.kill(pid, signal.SIGSTOP)  # or a compaction would tear the copy
+        try:
+            time.sleep(0.05)
+            for file in filter(Path.is_file, [*data.glob("log/*"), *data.glob("chain/*")]):
+                (copy := folder / file.relative_to(data)).parent.mkdir(exist_ok=True)
+                shutil.copy(file, copy)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        return _live_bytes(Path(folder, "log"), "snappy") + _live_bytes(Path(folder, "chain"))
 
 
 def _live_bytes(store: Path, compression: str | None = None) -> int:

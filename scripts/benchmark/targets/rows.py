@@ -46,6 +46,7 @@ class Row:
     goal: Goal | None = None
     baseline: str = ""
     """The commit's figure, if it is another one."""
+    baseline_probe: str = ""
 
 
 def at_most(times: float) -> Goal:
@@ -53,6 +54,7 @@ def at_most(times: float) -> Goal:
     return Goal(times, is_upper=True)
 
 
+_SMALL_RATIO: Final = 0.1
 _NO_SLOWER: Final = Goal(0.95)
 """Rates of the same program differ by that much."""
 
@@ -142,7 +144,8 @@ class Comparison:
     def cells(self, row: Row) -> list[str]:
         """Returns the line of a row whose probe was measured."""
         ours = self.values(row.probe, TREE, row.figure)
-        theirs = self.values(row.probe, self.against or "", row.baseline or row.figure)
+        probe = row.baseline_probe or row.probe
+        theirs = self.values(probe, self.against or "", row.baseline or row.figure)
         summary = max if row.figure.endswith("_mb") else mean
         figure = summary(ours)
         ratios = [our / their for our, their in zip(ours, theirs, strict=False) if their]
@@ -153,7 +156,7 @@ class Comparison:
             row.title,
             rounded(summary(theirs)) if theirs else "",
             rounded(figure),
-            "" if ratio is None else f"{ratio:.2f}",
+            "" if ratio is None else f"{ratio:.{3 if ratio < _SMALL_RATIO else 2}f}",
             " to ".join(f"{each:.2f}" for each in quartiles),
             str(row.goal or ""),
             row.goal.verdict(figure, ratio) if row.goal else "",
