@@ -5,9 +5,12 @@ The nodes talk in plaintext here, so that the test can search everything that cr
 
 import asyncio
 import os
+import re
 import time
+import zlib
 from collections import defaultdict
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -31,9 +34,10 @@ from tests.integration.content.holders import (
     until,
 )
 from tests.support.storage.disks import on_disk
-from twinledger.client import Code
+from twinledger.client import Code, connect_sync
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
+from twinledger.devnet.upgrading import put_in_force
 from twinledger.ledger.content.reference import Reference, Staged
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName, TwinId
@@ -118,6 +122,35 @@ def test_a_private_value_reaches_only_its_holders_and_is_gone_after_an_erasure(h
         assert public.encode() in wire
         assert marker.encode() not in wire
         assert salt not in wire
+
+
+def inflated(raw: bytes) -> bytes:
+    """Returns some bytes, and whatever in them can be read as a page of a segment."""
+    pages = []
+    for start in re.finditer(b"\x78[\x01\x5e\x9c\xda]", raw):
+        with suppress(zlib.error):
+            pages.append(zlib.decompressobj().decompress(raw[start.start() : start.end() + 4096]))
+    return b"".join([raw, *pages])
+
+
+def test_a_private_sample_reaches_only_its_holders_even_if_sent_through_another_node(holders):
+    asyncio.run(put_in_force(holders.devnet.layout, 3))
+    twin_id, layout = holders.new_twin(), holders.devnet.layout
+    first, later, corrected, reason = secrets = [os.urandom(16).hex() for _ in range(4)]
+    with connect_sync(f"{THIRD}-1", profile=layout.profile, identity=layout.identity()) as author:
+        author.twins.record(twin_id, {"state": [(author.now_us, first)]}, readers=readers(READER))
+    with connect_sync(f"{THIRD}-1", profile=layout.profile, identity=layout.identity()) as author:
+        author.twins.record(twin_id, {"state": [(time_us := author.now_us, later)]})
+        author.twins.correct(twin_id, "state", time_us, corrected, reason=reason)
+    wire = inflated(on_the_wire(holders, READER))
+    assert all(each.encode() in wire for each in secrets), "the search would not find them"
+    for member in (THIRD, OUTSIDER):
+        with holders.client(member) as other:
+            other.linearize()
+            assert code_of(partial(other.twins.samples, twin_id, "state")) is Code.SERIES_IS_PRIVATE
+        seen = inflated(on_the_wire(holders, member) + on_disk(holders.folder(member)))
+        assert not any(each.encode() in seen for each in secrets)
+        assert not [*holders.folder(member).rglob("segments/**/*.item")]
 
 
 def test_a_member_that_copies_a_commitment_to_its_own_twin_does_not_get_the_bytes(holders):
