@@ -21,6 +21,8 @@ FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"
 VERSION: Final = 1
 MISSING: Final = Code.CONTENT_UNAVAILABLE.value
+SUMMARIZED: Final = 1 << 31
+"""Set in the hours of an omission that stands for many, with samples that count between them."""
 OF_DAY: Final = "collection = ? AND day = ?"
 
 _TABLES: Final = f"""

@@ -42,7 +42,7 @@ from twinledger.segments.leaves import Omission
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import find_collection, first_kept_day
 from twinledger.twins.private.days import SegmentEntry, find_day
-from twinledger.twins.private.keys import HOURS, PART_MASK, SERIES_SHIFT
+from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, SERIES_SHIFT
 from twinledger.twins.records import Origin
 
 Slots = Iterable[int] | None
@@ -176,7 +176,7 @@ class Snapshot:
             *(collection, *days, first, last),
         ):
             refuse_when_late(self._connection)
-            day, it = row[1], Omission(*row[2:])
+            day, it = row[1], Omission(*row[2:])._replace(hours=row[-1] & ALL_HOURS)
             is_near = _meets(wanted, it.first_key & ~PART_MASK, it.last_key)
             if is_near and it.hours & _hours(day, from_us, to_us):
                 result.append((day, it))

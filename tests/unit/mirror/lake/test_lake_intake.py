@@ -125,6 +125,13 @@ def test_bad_and_missing_parts_are_named_and_hold_up_nothing(site, owner):
     assert (owner.values(), omitted(owner, site, site.c)) == ([2.0, 3.0, 4.0], [])
 
 
+def test_a_flood_of_refusals_is_summarized_and_never_sealed(site, owner, monkeypatch):
+    monkeypatch.setattr(intake, "OMISSIONS_MAX", 1)
+    site.record({site.a: [(T, 1e300)], site.b: [(T, 2.0)], site.c: [(T, 1e300)]})
+    owner.catch_up(DAY_US, may_fail=True)
+    assert (owner.values(), omitted(owner, site), site.seals) == ([2.0], [(1, "BAD_SEGMENT")], ())
+
+
 def test_a_call_that_hangs_holds_up_no_later_segment(site, owner):
     site.record({site.a: [(T, 1.0)]})
     site.record({site.a: [(T, 2.0)]})

@@ -1,12 +1,16 @@
 """Fetches segments, judges them, and adds what counts. Authors and collections take turns."""
 
+import logging
 import time
 from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
+from functools import reduce
 from hashlib import sha256
 from itertools import accumulate
+from operator import or_
 from typing import Final
 
 import pyarrow as pa
@@ -15,8 +19,8 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.lake.keeping import figures, rows
-from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work
-from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind
+from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work, without_values
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, SUMMARIZED, DayId, Kind
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.judge import Judge
@@ -25,6 +29,8 @@ from twinledger.segments.merging import as_sealed
 from twinledger.twins.private.days import SegmentEntry
 from twinledger.twins.private.keys import slot_of
 
+OMISSIONS_MAX: Final = 500_000
+"""A day's further omissions are summarized, and then it cannot be sealed."""
 CALLS_MAX: Final = 8
 _OF_AUTHOR_MAX: Final = 4
 _RETRIES_MAX: Final = 2
@@ -40,6 +46,8 @@ _WAITING: Final = """SELECT collection, day, number FROM segments WHERE version 
 _RETRIES: Final = (
     "SELECT collection, day, number FROM segments WHERE retry_us <= ? ORDER BY retry_us"
 )
+
+_logger = logging.getLogger(__name__)
 
 
 class Ranges:
@@ -183,16 +191,26 @@ class Intake:
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         omissions = [Omission.of_node(entry, fault, entry.root)]
         if file is not None:
-            tables, omissions = self._judge(at, entry, (file, fault), wanted, batch.hidden)
-        omissions = [part for each in omissions for part in _within(wanted, each)]
+            try:
+                tables, omissions = self._judge(at, entry, (file, fault), wanted, batch.hidden)
+            except (ArithmeticError, LookupError, RecursionError, TypeError, ValueError) as error:
+                _logger.warning("cannot read a segment: %s", without_values(error).summary)
+                omissions = [Omission.of_node(entry, Code.CONTENT_UNAVAILABLE, entry.root)]
+        omissions = [part for each in omissions for part in wanted.clip(each)]
         omissions = [each for each in omissions if not is_hidden(each, batch.hidden)]
         if version and not tables and sorted(omissions) == sorted(missing):
             retry_later(work, at, number, work.now_us)
             return 0
+        if len(omissions) > 1 and len(omissions) + self._omitted(at, batch) > OMISSIONS_MAX:
+            omissions = _summarized(omissions, fault is Code.BAD_SEGMENT)
         (batch.corrections if entry.corrects else batch.samples).extend(tables)
         batch.omissions[number] = omissions
         batch.has_late_bytes |= bool(version)
         return sum(each.nbytes for each in tables)
+
+    def _omitted(self, at: DayId, batch: _Batch) -> int:
+        stored: int = self._manifest.value(f"SELECT count(*) FROM omissions WHERE {OF_DAY}", *at)
+        return stored + sum(map(len, batch.omissions.values()))
 
     def _judge(
         self,
@@ -237,10 +255,19 @@ class Intake:
                 self._manifest.set_day(at, checked_root=b"")
 
 
-def _within(wanted: Ranges, omission: Omission) -> Iterator[Omission]:
-    """Like `clip`, for any keys that a false directory may claim."""
-    first, last = min(omission.first_key, INT_MAX), min(omission.last_key, INT_MAX)
-    return wanted.clip(omission._replace(first_key=first, last_key=last))
+def _summarized(omissions: list[Omission], is_original: bool) -> list[Omission]:
+    """Returns one omission for each code. What another copy may yet bring stays exact."""
+    exact, by_code = [], defaultdict[str, list[Omission]](list)
+    for each in omissions:
+        if each.code == MISSING and not is_original:
+            exact.append(each)
+        else:
+            by_code[Code.BAD_SEGMENT.value if each.code == MISSING else each.code].append(each)
+    for code, group in by_code.items():
+        keys = min(it.first_key for it in group), max(it.last_key for it in group)
+        hours = reduce(or_, (it.hours for it in group), SUMMARIZED)
+        exact.append(Omission(group[0].segment, group[0].author, code, *keys, hours))
+    return exact
 
 
 def _open(entry: SegmentEntry, call: Future[bytes]) -> tuple[SegmentFile | None, Code]:

@@ -56,7 +56,7 @@ class Keeper:
     def _begin(self) -> None:
         """Forgets all that is not in the manifest."""
         work = self.work
-        work.collections, work.changed, work.store.to_retake, work.failures = {}, set(), set(), {}
+        work.collections, work.changed, work.failures = {}, set(), {}
         self._survey, self._intake, self._sealing = Survey(work), Intake(work), Sealing(work)
         self._due_us: dict[DayId, int] = {}
         self._changed_us: dict[DayId, int] = {}
@@ -89,6 +89,7 @@ class Keeper:
             with work.attempt("take in again"):
                 if not self._is_astray:
                     erasing.retake(work, work.store.to_retake)
+                    work.store.to_retake.clear()
                 elif work.start(NodeCalls.is_caught_up).result():
                     erasing.follow_other_chain(work)
                     SealRequest().save(work.store.folder.parent)

@@ -3,6 +3,7 @@
 import gc
 import os
 import socket
+import sys
 import threading
 import time
 from concurrent.futures import Future
@@ -86,6 +87,7 @@ def main() -> None:
     mirror = _Mirror(socket_to_mirror())
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     pa.set_cpu_count(1)
+    sys.modules["pandas"] = None  # type: ignore[assignment]  # pyarrow would load it in vain
     try:
         _keep(mirror)
     except Exception as error:  # noqa: BLE001 - its traceback might quote a sample

@@ -16,10 +16,10 @@ import pyarrow as pa
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.values import sample_of, value_of
-from twinledger.mirror.lake.keeping.intake import Ranges, is_hidden
+from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, is_hidden
 from twinledger.mirror.lake.keeping.rows import leaves_of, pc
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, DayId, Kind, hash_of
+from twinledger.mirror.lake.manifest import MISSING, SUMMARIZED, DayId, Kind, hash_of
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SEAL, SegmentFile
 from twinledger.segments.leaves import Leaf, Omission, bad_segment
@@ -34,8 +34,6 @@ from twinledger.twins.private.keys import (
     slot_of,
 )
 
-OMISSIONS_MAX: Final = 500_000
-"""A day with more stays in its segments, since a seal's omissions are sorted in memory."""
 _SLICE_ROWS: Final = 1 << 15
 
 
@@ -76,7 +74,7 @@ def _covers(ranges: dict[int, Ranges], it: Omission) -> bool:
 
 def _own_omissions(work: Work, at: DayId, segments: int, hidden: set[int]) -> list[Omission]:
     omissions = work.store.manifest.omissions(at, "segment <= ? LIMIT ?", segments, OMISSIONS_MAX)
-    if len(omissions) == OMISSIONS_MAX:
+    if len(omissions) == OMISSIONS_MAX or any(each.hours & SUMMARIZED for each in omissions):
         raise LedgerError(Code.TOO_LARGE, f"{OMISSIONS_MAX:,} or more of its leaves do not count")
     return [each for each in omissions if not is_hidden(each, hidden)]
 

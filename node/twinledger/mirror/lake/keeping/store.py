@@ -57,6 +57,9 @@ class Store:
             last = max(last, _id_of(path))
             if not self._is_listed(path):
                 self._dropped.add(path)
+        for file in map(File._make, self.manifest.stream("SELECT * FROM files")):
+            if not (folder / file.name).exists():  # as in a copy of a running mirror's folder
+                self.to_retake.add(file.at)
         self._ids = count(last + 1)
 
     def close(self) -> None:
