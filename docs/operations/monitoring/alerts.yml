@@ -55,6 +55,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror cannot replay an old block. `twinledger mirror status` says why.
+      - alert: TwinledgerPrivateSamples
+        expr: twinledger_mirror_lake_problem == 1 or twinledger_mirror_lake_disputed > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Work on private samples fails, or a seal is disputed. See `twinledger mirror status`.
       - alert: TwinledgerWebhookWaits
         expr: twinledger_mirror_webhook_problem == 1 or twinledger_mirror_webhooks_file_problem == 1
         for: 15m

@@ -25,6 +25,7 @@ from twinledger.mirror.following.progress import (
     TriggerReport,
     WebhookReport,
 )
+from twinledger.mirror.lake.report import LakeReport
 from twinledger.mirror.proofs.comparing import require_equal
 from twinledger.portal.metrics import serving
 from twinledger.portal.web.errors import answer_errors
@@ -58,7 +59,16 @@ NODE = NodeStatus(
 )
 FULL = LedgerError(Code.DISK_FULL)
 EVERYTHING = Progress(
-    Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2, past=PastReport(30, 12, True), growth=GROWTH
+    Phase.WAITING,
+    40,
+    40,
+    49,
+    FULL,
+    NODE,
+    errors=2,
+    past=PastReport(30, 12, True),
+    growth=GROWTH,
+    lake=LakeReport(37),
 )
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503", 4),), None, 5, "full")
@@ -124,6 +134,7 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_mirror_provable_from_height": 30,
         "twinledger_mirror_replay_blocks_left": 12,
         "twinledger_mirror_replay_problem": 1,
+        "twinledger_mirror_lake_lag_blocks": 3,
         "twinledger_mirror_phase waiting": 1,
         "twinledger_mirror_phase following": 0,
         "twinledger_mirror_error DISK_FULL": 1,
@@ -267,6 +278,7 @@ TROUBLES = {
     "RulesOverdue": {"twinledger_mirror_triggers_overdue_seconds": "0+60x40"},
     "TriggersFail": {"twinledger_mirror_triggers_problem": "1x40"},
     "ReplayFails": {"twinledger_mirror_replay_problem": "1x40"},
+    "PrivateSamples": {"twinledger_mirror_lake_disputed": "1x40"},
     "WebhookWaits": {'twinledger_mirror_webhook_problem{webhook="a"}': "1x40"},
     "WebhookSetAside": {'twinledger_mirror_webhook_set_aside_events{webhook="a"}': "0x30 1x10"},
     "AccessLogLosesLines": {"twinledger_mirror_access_lost_lines_total": "0+1x40"},
