@@ -48,7 +48,7 @@ CREATE TABLE files (
     id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, part, rows, bytes, sha256,
     first_slot, last_slot, first_us, last_us, last_height, is_summed
 );
-CREATE INDEX files_by_day ON files (kind, day, collection);
+CREATE INDEX files_by_day ON files (kind, day, collection, last_slot, first_slot);
 CREATE INDEX files_by_height ON files (kind, last_height);
 CREATE INDEX files_to_sum ON files (kind, day) WHERE NOT is_summed;
 PRAGMA user_version = {VERSION};

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 from twinledger.consortium.identities import IdentityRecord
@@ -252,14 +253,21 @@ def find_numbered_twin(state: StateView, number: int) -> TwinId | None:
     return None if raw is None else TwinId(str(decode_leaf(raw)))
 
 
+@lru_cache(8)
+def _series_names(raw: bytes) -> tuple[str, ...]:
+    """Neighbouring keys are of one twin, whose record can name a thousand series."""
+    return PrivateTwin.decode(raw).series
+
+
 def find_binding(state: StateView, key: int) -> tuple[TwinId, str, SeriesBinding] | None:
     """Returns the twin, the series and the binding that a segment's key names, or None."""
     parts = split_key(key)
     twin_id = find_numbered_twin(state, parts.twin)
-    twin = None if twin_id is None else find_private_twin(state, twin_id)
-    if twin_id is None or twin is None or parts.series >= len(twin.series):
+    raw = None if twin_id is None else state.get(private_twin_key(twin_id))
+    names = () if raw is None else _series_names(raw)
+    if twin_id is None or parts.series >= len(names):
         return None
-    series = find_private_series(state, twin_id, twin.series[parts.series])
+    series = find_private_series(state, twin_id, names[parts.series])
     if series is None or parts.binding >= len(series.bindings):
         return None
     return twin_id, series.name, series.bindings[parts.binding]

@@ -15,8 +15,8 @@ from twinledger.twins.private.days import find_day
 class Site(Files):
     """It is noon. `utility` shares the series a, b and c of a pump with `maker`, for 400 days."""
 
-    def __init__(self, folder, stack):
-        super().__init__(stack.enter_context(Mirrored(folder / "mirror.sqlite")))
+    def __init__(self, folder, stack, url=None):
+        super().__init__(stack.enter_context(Mirrored(url or folder / "mirror.sqlite")))
         self.folder, self.stack = folder, stack
         self.mirrored.upgrade(3)
         self.run = self.mirrored.run
@@ -42,9 +42,12 @@ class Site(Files):
 
 
 @pytest.fixture
-def site(tmp_path):
+def site(request, tmp_path):
+    url = (
+        request.getfixturevalue("database_url") if "database_url" in request.fixturenames else None
+    )
     with ExitStack() as stack:
-        yield Site(tmp_path, stack)
+        yield Site(tmp_path, stack, url)
 
 
 @pytest.fixture

@@ -38,6 +38,7 @@ def on_disk(kept):
     return str([parquet.ParquetFile(it).read().to_pylist() for it in kept.lake.folder.glob("*/*")])
 
 
+@pytest.mark.usefixtures("database_url")
 def test_values_keep_their_types_and_their_origin_also_through_a_seal(site, owner):
     groups = [
         [1.5, -0.0],

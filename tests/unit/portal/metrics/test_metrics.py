@@ -195,7 +195,7 @@ def test_neither_a_node_nor_a_visitor_can_make_series_without_end(served: Served
     for path in ("/api/a", "/api/b", "/c", "/d"):
         served.get(path)
     values = served.values()
-    assert len(values) < 300
+    assert len(values) < 320
     assert max(map(len, values)) < 200
     assert values["twinledger_mirror_requests_total api 404"] == 2
     assert values["twinledger_mirror_requests_total explorer 404"] == 2

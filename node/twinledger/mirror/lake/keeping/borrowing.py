@@ -150,15 +150,5 @@ class _Borrowing:
                 parts[note[4]].notes.append(note[:4])
             for number, part in parts.items():
                 segments[number].append(part)
-        judge = partial(self._judge.leaves, _Remembered(state), self._at.day)
+        judge = partial(self._judge.leaves, state, self._at.day)
         return not any(judge(self._entry(number), it)[1] for number, it in sorted(segments.items()))
-
-
-class _Remembered:
-    """A state of which each record is read once."""
-
-    def __init__(self, state: StateView) -> None:
-        self._get = lru_cache(_ENTRIES_CACHED)(state.get)
-
-    def get(self, key: bytes) -> bytes | None:
-        return self._get(key)

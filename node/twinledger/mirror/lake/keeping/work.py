@@ -13,9 +13,10 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.ledger.names import IdentityName, MemberName, member_of
+from twinledger.ledger.state import StateView
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.state import SnapshotState
+from twinledger.mirror.database.versions.lookups import query_rows
 from twinledger.mirror.lake.holding import is_on_chain
 from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.manifest import DayId, Head, lake_errors
@@ -30,6 +31,7 @@ Caller = Callable[[str, tuple[object, ...]], Future[Any]]
 
 WAIT_SECONDS: Final = 0.1
 _PASSING_RETRY_US_MAX: Final = 8 * SECOND_US
+_RECORDS_CACHED: Final = 1_024
 _NEWEST: Final = select(*schema.blocks.c["height", "hash", "time_us"]).where(
     schema.blocks.c.height == schema.mirror.c.height
 )
@@ -45,6 +47,22 @@ class Failure(NamedTuple):
     problem: str
     delay_us: int
     retry_us: int
+
+
+class _QuickState:
+    """Reads past SQLAlchemy, because a first segment needs a record for each of its series."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._records: dict[bytes, bytes | None] = {}
+
+    def get(self, key: bytes) -> bytes | None:
+        if key not in self._records:
+            if len(self._records) >= _RECORDS_CACHED:
+                self._records.clear()
+            rows = query_rows(self._connection, "SELECT value FROM records WHERE key = ?", (key,))
+            self._records[key] = rows[0][0] if rows else None
+        return self._records[key]
 
 
 @dataclass(slots=True)
@@ -102,10 +120,10 @@ class Work:
             yield connection
 
     @contextmanager
-    def state(self) -> Iterator[SnapshotState]:
+    def state(self) -> Iterator[StateView]:
         """Yields the newest state, as `reading` does."""
         with self.reading() as connection:
-            yield SnapshotState(connection)
+            yield _QuickState(connection)
 
     def start(
         self,
