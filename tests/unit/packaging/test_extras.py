@@ -37,6 +37,7 @@ def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None
         package / "cli" / "publishing" / "labels.py",
     ]
     libraries = set[str]().union(*map(imported_by, files)) - sys.stdlib_module_names
+    libraries.remove("duckdb")  # only for private series, and not in mirror-core
     assert libraries - OF_BASE_AND_CLIENT - {"click"} == {name.replace("-", "_") for name in MIRROR}
 
 
