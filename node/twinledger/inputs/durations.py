@@ -1,8 +1,11 @@
 """Reads lengths of time, such as 30s, and times that are counted from now, such as now-2h."""
 
 import re
+from datetime import timedelta
+from math import ceil
 from typing import Final, NamedTuple
 
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.ledger.patterns import lazy_pattern
 
@@ -28,3 +31,23 @@ def read_duration(text: str, dialect: re.Pattern[str]) -> Duration | None:
         return None
     number, unit = int(match[1] or 0), match[2] or "s"
     return Duration(number, unit, number * _LENGTHS_US[unit])
+
+
+_KEEP_DAYS_MAX: Final = 40_000
+_DAYS: Final = {"d": 1, "w": 7, "mo": 31, "y": 365.25}
+"""They are rounded up, since a retention is often a legal minimum."""
+
+
+def keep_days(keep: str | timedelta) -> int:
+    """Returns a retention in days, 0 for ever; raises BAD_REQUEST."""
+    if keep == "forever":
+        return 0
+    if isinstance(keep, timedelta):
+        days = ceil(keep / timedelta(days=1))
+    else:
+        duration = read_duration(str(keep), STEP)
+        days = ceil(duration.number * _DAYS.get(duration.unit, 0)) if duration else 0
+    if not 0 < days <= _KEEP_DAYS_MAX:
+        detail = f"keep is like 30d, 8w, 6mo, 10y or forever, and 1 to {_KEEP_DAYS_MAX:,} days"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return days

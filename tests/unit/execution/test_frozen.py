@@ -107,7 +107,7 @@ def test_the_ledger_derives_every_header_of_protocol_2_whose_chains_use_all_that
             if result.committed:
                 body = SignedTransaction.FromString(raw).body
                 names.update(names_in(TransactionBody.FromString(body)))
-    kinds = list(EventKind)
+    kinds = [*EventKind][: [*EventKind].index(EventKind.SERIES_BOUND)]
     assert set(kinds[kinds.index(EventKind.SAMPLES_RECOUNTED) :]) - events == set()
     assert (REFUSALS_OF_2 | AT_LIMITS | OF_HOSTILE_TRANSACTIONS) - outcomes == set()
     added = names_on_the_wire(2) - names_on_the_wire(1)

@@ -35,6 +35,7 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.durations import keep_days
 from twinledger.ledger.content.reference import FILE, Reference, is_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -46,10 +47,8 @@ from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 if TYPE_CHECKING:
     from twinledger.client.content import changing, fetching, selecting, series_status, staging
     from twinledger.client.content import status as content_status
-    from twinledger.client.private_series import privacy
 else:
     changing = deferred("twinledger.client.content.changing")
-    privacy = deferred("twinledger.client.private_series.privacy")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")
@@ -546,7 +545,7 @@ async def sharing(
     make_private: bool = False,
 ) -> list[list[Operation]]:
     """Returns the transactions of `Contents.share`."""
-    days = None if keep is None else privacy.keep_days(keep)
+    days = None if keep is None else keep_days(keep)
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
     return selection.sharing(frozenset(readers), days, makes_private=make_private)
 

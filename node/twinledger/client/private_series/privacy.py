@@ -2,20 +2,15 @@
 
 from collections.abc import Collection, Iterable
 from datetime import timedelta
-from math import ceil
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.inputs.durations import STEP, read_duration
+from twinledger.inputs.durations import keep_days
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.rights import holders_of, read_readers
 from twinledger.twins.private.collections import EVERY_MEMBER
 
 Keep: TypeAlias = str | timedelta
 """A retention: `30d`, `8w`, `6mo`, `10y`, `forever`, or a timedelta."""
-
-_KEEP_DAYS_MAX: Final = 40_000
-_DAYS: Final = {"d": 1, "w": 7, "mo": 31, "y": 365.25}
-"""They are rounded up, since a retention is often a legal minimum."""
 
 
 class Privacy(NamedTuple):
@@ -65,21 +60,6 @@ class Privacy(NamedTuple):
 
 
 AS_BOUND: Final = Privacy()
-
-
-def keep_days(keep: Keep) -> int:
-    """Returns a retention in days, 0 for ever; raises BAD_REQUEST."""
-    if keep == "forever":
-        return 0
-    if isinstance(keep, timedelta):
-        days = ceil(keep / timedelta(days=1))
-    else:
-        duration = read_duration(str(keep), STEP)
-        days = ceil(duration.number * _DAYS.get(duration.unit, 0)) if duration else 0
-    if not 0 < days <= _KEEP_DAYS_MAX:
-        detail = f"keep is like 30d, 8w, 6mo, 10y or forever, and 1 to {_KEEP_DAYS_MAX:,} days"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return days
 
 
 def audience(readers: Iterable[str], days: int | None) -> str:
