@@ -21,7 +21,7 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
-from twinledger.client.private_series import corrections
+from twinledger.client.delivery.private import corrections
 from twinledger.client.proofs import false_seal
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import SampleRun

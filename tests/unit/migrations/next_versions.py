@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import plyvel
 import psycopg
@@ -19,6 +20,7 @@ from twinledger.connectors import Reading
 from twinledger.connectors import store as outbox
 from twinledger.consensus import NodeId
 from twinledger.execution.step import genesis_block
+from twinledger.files import migration
 from twinledger.files.migration import Format, Migration
 from twinledger.mirror.database import migrations as tables
 from twinledger.mirror.database import schema
@@ -165,7 +167,8 @@ class Outbox(Subject):
             store.add(
                 [Reading("pump-7", "flow", each, each).row() for each in range(9)], {"a": b""}
             )
-            store.make_private([("pump-7", "flow")])
+            with patch.object(migration, "logger"):  # a file is migrated once it needs that
+                store.make_private([("pump-7", "flow")])
         _add_notes(f"sqlite:///{self.path}")
 
     def start(self):

@@ -43,10 +43,10 @@ from twinledger.twins.series.totals import hour_text, sample_bytes
 
 if TYPE_CHECKING:
     from twinledger.client.correcting import private_hours
-    from twinledger.client.private_series import corrections as private_corrections
+    from twinledger.client.delivery.private import corrections as private_corrections
 else:
     private_hours = deferred("twinledger.client.correcting.private_hours")
-    private_corrections = deferred("twinledger.client.private_series.corrections")
+    private_corrections = deferred("twinledger.client.delivery.private.corrections")
 
 _NAMED_MAX: Final = 4
 _RULES_UNKNOWN: Final = (

@@ -7,4 +7,5 @@ before it is sent) and ``outcomes`` (what became of that after a crash).
 The loop has three users: ``recording`` with its ``batcher``, the import, and the outbox.
 ``pipeline`` and ``window`` stream transactions that the caller has formed, and divide nothing.
 ``needs`` tells the outbox which readings rules do not let wait.
+``private/`` is the loop for private series, which the same three use.
 """

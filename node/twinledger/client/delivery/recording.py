@@ -29,7 +29,6 @@ from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Privacy
-from twinledger.client.private_series.trusted import has_private_series
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import (
     Samples,
@@ -40,6 +39,7 @@ from twinledger.client.sending.asking import current_adapter, refuse_if_asking
 from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
+from twinledger.client.sending.trusted import has_private_series
 from twinledger.client.wire import PropertyValue, to_message
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger import names
@@ -49,11 +49,12 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.values import from_wire
 
 if TYPE_CHECKING:
-    from twinledger.client.private_series import committing, courier, write_terms
+    from twinledger.client.delivery.private import committing, courier
+    from twinledger.client.sending import write_terms
 else:
-    committing = deferred("twinledger.client.private_series.committing")
-    courier = deferred("twinledger.client.private_series.courier")
-    write_terms = deferred("twinledger.client.private_series.write_terms")
+    committing = deferred("twinledger.client.delivery.private.committing")
+    courier = deferred("twinledger.client.delivery.private.courier")
+    write_terms = deferred("twinledger.client.sending.write_terms")
 
 
 @frozen

@@ -28,6 +28,8 @@ from twinledger.client.delivery.loads import (
     hour_of,
     times_of,
 )
+from twinledger.client.delivery.private.committing import require_sure
+from twinledger.client.delivery.private.courier import PrivateCourier
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
@@ -38,12 +40,10 @@ from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, p
 from twinledger.client.operations import Operation, correct_samples
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series import write_terms
-from twinledger.client.private_series.committing import require_sure
-from twinledger.client.private_series.courier import PrivateCourier
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
 from twinledger.client.records.rules import RuleFirings
+from twinledger.client.sending import write_terms
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import SignedTransaction

@@ -11,18 +11,18 @@ from typing import Any, Final, NamedTuple
 from twinledger.client.connection.warning import redirected
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run
+from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
+from twinledger.client.delivery.private.choosing import Chooser
+from twinledger.client.delivery.private.sorting import Sorter
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.binding import Binder, bind_operations, notes_of
-from twinledger.client.private_series.choosing import Chooser
 from twinledger.client.private_series.privacy import Privacy, audience
-from twinledger.client.private_series.sorting import Sorter
-from twinledger.client.private_series.write_terms import Binding, KnownTerms, SeriesTerms, by_twin
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples, checked_samples
+from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms, by_twin
 from twinledger.client.series_reads import SeriesReader
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError

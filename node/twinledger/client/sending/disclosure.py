@@ -10,7 +10,7 @@ The own member's node is asked, since another could deny that a path is private.
 does not answer is the recipient's word taken.
 
 Under protocol 3 a series can turn private at any time. So samples need a further question each time
-(``private_series.write_terms``), also if they are declared public.
+(``write_terms``), also if they are declared public.
 """
 
 import asyncio
@@ -51,10 +51,10 @@ from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, value_pb2
 
 if TYPE_CHECKING:
-    from twinledger.client.private_series import trusted, write_terms
+    from twinledger.client.sending import trusted, write_terms
 else:
-    trusted = deferred("twinledger.client.private_series.trusted")
-    write_terms = deferred("twinledger.client.private_series.write_terms")
+    trusted = deferred("twinledger.client.sending.trusted")
+    write_terms = deferred("twinledger.client.sending.write_terms")
 
 TwinPath: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section, or with `SERIES`."""

@@ -14,8 +14,8 @@ from pydantic import (
     model_validator,
 )
 
-from twinledger.client.internal.writing import Privacy
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
+from twinledger.connectors.readings import Reading
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
 from twinledger.inputs.unit_names import unit_named
 from twinledger.inputs.zones import DEVICE, read_zone
@@ -123,7 +123,7 @@ class _WithReaders(Section):
     @model_validator(mode="after")
     def _check_readers(self) -> Self:
         try:
-            Privacy.of(self.readers, self.keep)
+            Reading("any", "any", 0, 0, readers=self.readers, keep=self.keep)
         except LedgerError as error:
             raise ValueError(error.message) from error
         return self

@@ -15,8 +15,9 @@ from twinledger.ledger.catalogue.steps import Step
 CLIENT: dict[Code, Entry] = {
     Code.RULE_READS_SERIES: Entry(
         "A rule would not see the samples of a private series",
-        "Nothing was sent. No rule can reject private samples or act on them. If that is what you"
-        " want, add --ignore-rules, or the option ignore_rules in a program.",
+        "Nothing was sent. For a rule the series is missing: it neither rejects its samples nor"
+        " acts on them, and a requirement that needs it rejects every update of its twin. If that"
+        " is what you want, add --ignore-rules, or the option ignore_rules in a program.",
         STATE,
     ),
     Code.APPROVAL_NOT_NEEDED: Entry(

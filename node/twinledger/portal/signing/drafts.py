@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from twinledger.client import Operation, Simulation, WritePlan
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
-from twinledger.portal.signing.actions import Action
+from twinledger.portal.signing.actions import Action, has_segment
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +42,10 @@ class Draft:
         given = deciding(transaction)
         if [it.commit_segment.corrects for it in given] == [True] and self._is_correction:
             return given  # of a private sample: the action's values are in the segment
+        if has_segment(self.plan.operations):  # its bindings are sent first, on their own
+            if any(_fixed(each) not in self.plan.operations for each in given):
+                raise LedgerError(Code.CONFIRMATION_OUTDATED)
+            return given
         if [*map(_fixed, given)] == [*map(_fixed, self.plan.operations)]:
             return [*transaction]
         if [*map(_fixed, given)] != [*map(_fixed, self.plan.meant)]:
@@ -65,6 +69,9 @@ def _fixed(operation: Operation) -> Operation:
     for each in (copy, *copy.ask_approval.operations):
         if each.HasField("put_content"):
             each.put_content.ClearField("commitment")
+        if each.HasField("commit_segment"):
+            segment = each.commit_segment
+            segment.root, segment.file, segment.hours, segment.as_of = b"", b"", 0, 0
         if each.HasField("send_command"):
             each.send_command.ClearField("deadline_us")
     return copy

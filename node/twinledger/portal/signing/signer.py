@@ -129,7 +129,8 @@ class _ActorSender(Sender):
     ) -> TransactionReceipt:
         # A repetition must not take the binding that samples need for those samples.
         if self._journal and all(each.HasField("bind_series") for each in operations):
-            return await _ActorSender(self._ledger, self._actor).commit(operations, timeout_seconds)
+            sender = _ActorSender(self._ledger, self._actor, self._confirmed)
+            return await sender.commit(operations, timeout_seconds)
         return await super().commit(operations, timeout_seconds)
 
     async def submit(

@@ -16,8 +16,8 @@ from tests.integration.segments.writing.looking import (
 )
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, RecordingError, Samples
 from twinledger.client import operations as op
+from twinledger.client.delivery.private import sorting
 from twinledger.client.internal.connection import session_of
-from twinledger.client.private_series import sorting
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.ledger.limits import DAY_US, HOUR_US

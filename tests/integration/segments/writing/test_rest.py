@@ -1,7 +1,18 @@
-"""REST records private samples in one transaction, and once for an idempotency key."""
+"""The portal records private samples in one transaction, and once for an idempotency key."""
 
+import asyncio
+from unittest.mock import AsyncMock
+
+import pytest
+
+from tests.integration.segments.writing.looking import refused, values
 from tests.support.mirror.rig import rig_in
 from tests.support.mirror.writing import Application
+from twinledger.client import Code, WritePlan
+from twinledger.client.internal.writing import Privacy
+from twinledger.portal.signing import signer
+from twinledger.portal.signing.actions import twins
+from twinledger.portal.signing.drafts import Draft
 
 TWO_DAYS = [{"time": f"2025-01-0{day}T08:00Z", "value": 61.25 + day} for day in (1, 2)]
 
@@ -26,3 +37,24 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
         assert erp.refusal(f"{line}?keep=1y", {"value": 1})[1] == "READERS_DIFFER"
         assert erp.refusal(f"{line}?ask=please", {"value": 1})[1] == "NOT_APPROVABLE"
         assert erp.refusal(line, {"value": 1}, If_Match='"2"')[1] == "BAD_REQUEST"
+
+
+@pytest.mark.filterwarnings("ignore:Private, for")
+def test_a_confirmed_reading_goes_only_to_the_readers_that_were_shown(site, clinic, twin):
+    actor, journal = signer.Actor("clinic/admin", "login", lambda: None), AsyncMock()
+
+    def action(*readers):
+        recording = twins.record(twin, {"pulse": [(site.now, 61)]}, privacy=Privacy(readers))
+        return twins.if_model(recording, twin, "dtmi:clinic:Bed;1")
+
+    async def confirm(shown, sent):
+        async with site.connect() as ledger:
+            draft = Draft(
+                actor.identity, WritePlan((*await shown.build(ledger, True),)), None, sent
+            )
+            await signer._act(sent, ledger, signer._ActorSender(ledger, actor, draft, journal))
+
+    with refused(Code.CONFIRMATION_OUTDATED):
+        asyncio.run(confirm(action(), action("all")))
+    asyncio.run(confirm(*[action()] * 2))
+    assert (values(clinic, twin), journal.begin.call_count) == ([61], 1)

@@ -7,9 +7,9 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
-from twinledger.client.private_series.trusted import has_private_series, trusted_answers
 from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.consent import current_consent
+from twinledger.client.sending.trusted import has_private_series, trusted_answers
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb

@@ -6,7 +6,7 @@ form that changes afterwards nor a repeated click can have anything else signed.
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -54,6 +54,7 @@ async def confirm(
     then: Then | None = None,
     details: Callable[[], object] | None = None,
     within: str = "",
+    samples: Sequence[wording.Row] = (),
 ) -> None:
     """Opens the confirmation of an action, above a form's dialog if there is one.
 
@@ -66,9 +67,10 @@ async def confirm(
             for. By default a form's dialog closes, and the page's parts reload.
         details: Adds what the operations only refer to: a private value, a file, a proposal.
         within: The time that a command's device has, from the moment of signing.
+        samples: What its segments hold, if the samples turn out to be private.
     """
     dialog = Dialog(visit.confirmation, title)
-    await _Confirmation(visit, dialog, title, verb, then, details, within).prepare(action)
+    await _Confirmation(visit, dialog, title, verb, then, details, within, samples).prepare(action)
 
 
 @dataclass(slots=True)
@@ -82,6 +84,7 @@ class _Confirmation:
     then: Then | None
     details: Callable[[], object] | None
     within: str
+    samples: Sequence[wording.Row]
     _offered: Draft | None = field(default=None, init=False)
     _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
         default=None, init=False
@@ -124,6 +127,8 @@ class _Confirmation:
                     for each in draft.plan.operations
                     for row in wording.rows_of(each, models, self.within)
                 )
+                if actions.has_segment(draft.plan.operations):
+                    wording.add_rows(self.samples)
                 if self.details:
                     self.details()
                 as_json = partial(wording.draft_json, within=self.within)

@@ -1,16 +1,17 @@
 """The forms that change a property, set a new one, or record a reading."""
 
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.internal.reading import overlap
+from twinledger.client.internal.writing import Privacy
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.reading import contents, twins
+from twinledger.mirror.reading import consortium, contents, twins
 from twinledger.mirror.reading.answers import TwinDetail, is_series
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
@@ -81,9 +82,10 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
     """Opens the form for a property that the twin lacks, or for a new reading."""
     with inputs.dialog(visit, f"Add a value to {twin_id}"):
         twin, model, allowed = await visit.ask(_load, twin_id)
+        may_bind = await visit.ask(consortium.protocol_in_force) >= 3  # noqa: PLR2004
 
         def draw(key: str) -> None:
-            _ValueForm(visit, twin, model, key, _NOTHING)
+            _ValueForm(visit, twin, model, key, _NOTHING, may_bind=may_bind)
 
         keys = [each for each in _addable(twin, model) if allowed.allow(Permission.WRITE, each)]
         options = {
@@ -119,7 +121,14 @@ class _ValueForm:
     """The form of one key. If that is only a section, the form asks for the name."""
 
     def __init__(
-        self, visit: Visit, twin: TwinDetail, model: Vocabulary, key: str, stored: Stored
+        self,
+        visit: Visit,
+        twin: TwinDetail,
+        model: Vocabulary,
+        key: str,
+        stored: Stored,
+        *,
+        may_bind: bool = False,
     ) -> None:
         self._visit, self._id, self._model = visit, twin.id, model
         self._key, self._drawn, self._seen = key, stored, {key: stored}
@@ -133,6 +142,10 @@ class _ValueForm:
             self._input = inputs.ValueInput(visit, label, shape, stored.value)
             if stored.private:
                 elements.line(f"It stays private. {audience_text(stored.private.readers)}")
+            elif may_bind and key.startswith("telemetry"):
+                label, example = "Make the series private, for", "such as member:insurer"
+                elements.field(label, "readers", placeholder=example, autocomplete="off")
+                elements.note("A private series stays so if you leave this empty.")
             elif not stored.mark and not key.startswith("telemetry"):
                 own = visit.identity.partition("/")[0]
                 options = {"": "Everybody who may read the twin", "own": f"Private: only {own}"}
@@ -161,9 +174,7 @@ class _ValueForm:
             raise inputs.missing(other if self._drawn.mark else "enter a value")
         section, _, path = key.partition("/")
         if is_series(key):
-            action = actions.record(self._id, {path: [(Timestamp(words.now_us()), value)]})
-            action = actions.if_model(action, self._id, self._model.model)
-            await confirm(self._visit, f"Record a reading of {self._id}", action, verb="Record")
+            await self._record(key, value, fields.get("readers", "").replace(",", " ").split())
             return
         stored = await self._unchanged(key)
         is_private = bool(stored.private or self._drawn.private or fields.get("readers"))
@@ -175,6 +186,15 @@ class _ValueForm:
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
         details = partial(wording.add_rows, [row]) if is_private else None
         await confirm(self._visit, f"Change {self._id}", action, verb="Save", details=details)
+
+    async def _record(self, key: str, value: Any, readers: list[str]) -> None:
+        samples = {key.partition("/")[2]: [(Timestamp(words.now_us()), value)]}
+        action = actions.record(self._id, samples, privacy=Privacy.of(readers or None, None))
+        action = actions.if_model(action, self._id, self._model.model)
+        row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
+        await confirm(
+            self._visit, f"Record a reading of {self._id}", action, verb="Record", samples=[row]
+        )
 
     async def _unchanged(self, key: str) -> Stored:
         """Returns a key as it is now. Raises VALUE_CHANGED once for each change by others."""

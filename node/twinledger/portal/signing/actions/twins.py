@@ -17,7 +17,7 @@ from twinledger.client import (
     Value,
     operations,
 )
-from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.reading import PlainReads, in_order_for_rules, overlap
 from twinledger.client.internal.writing import (
     AS_BOUND,
@@ -26,12 +26,14 @@ from twinledger.client.internal.writing import (
     PrivateWrite,
     SeriesCorrector,
     Wanted,
+    audience,
     from_message,
     has_private_series,
     samples_by_series,
     transferring,
     writer_of,
 )
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
@@ -112,12 +114,20 @@ def if_model(action: Action, twin_id: str, model_id: str) -> Action:
 
 
 def _checking(action: Action, twin_id: str, check: Callable[[Twin], None]) -> Action:
-    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
+    async def checked(ledger: Ledger) -> Ledger:
         await session_of(ledger).linearize(None)
         check(await PlainReads(session_of(ledger)).twin(twin_id, None))
-        return [*await action.build(ledger, is_draft)]
+        return ledger
 
-    return replace(action, build=build, send=None)
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
+        return [*await action.build(await checked(ledger), is_draft)]
+
+    async def send(ledger: Ledger) -> TransactionReceipt:
+        if action.send is None:
+            return await ledger.submit(*await build(ledger, False))
+        return await action.send(await checked(ledger))
+
+    return replace(action, build=build, send=send)
 
 
 def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
@@ -174,7 +184,12 @@ def record(
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         if write := await private(ledger):
-            return (await write.check(given[write.terms.name], dry_run=True)).operations
+            outlook = await write.check(given[write.terms.name], dry_run=True)
+            texts = (
+                f"Private, for {audience(it.readers, it.keep_days)}." for it in outlook.bindings
+            )
+            warn(Finding(Code.SERIES_IS_PRIVATE, it, Weight.NOTE, twin=twin_id) for it in texts)
+            return outlook.operations
         return [await public(ledger)]
 
     async def send(ledger: Ledger) -> TransactionReceipt:

@@ -11,9 +11,9 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import blind_rules
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import audience
-from twinledger.client.private_series.write_terms import Binding, KnownTerms
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.private_series_pb2 import BindSeries

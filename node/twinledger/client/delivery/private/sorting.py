@@ -13,10 +13,10 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.delivery.loads import Run
-from twinledger.client.private_series.choosing import ERASED, Chooser, Fault, refusal_of
+from twinledger.client.delivery.private.choosing import ERASED, Chooser, Fault, refusal_of
 from twinledger.client.private_series.privacy import audience
-from twinledger.client.private_series.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.samples import checked_samples
+from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.canonical import encode

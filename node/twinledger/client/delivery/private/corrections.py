@@ -5,15 +5,19 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Any, Final
 
+from twinledger.client.delivery.private.choosing import ERASED, Fault, refusal_of
+from twinledger.client.delivery.private.committing import (
+    ATTEMPTS_MAX,
+    commit_parcels,
+    submit_surely,
+)
+from twinledger.client.delivery.private.sorting import Parcel, error_of, stored_value
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.choosing import ERASED, Fault, refusal_of
-from twinledger.client.private_series.committing import ATTEMPTS_MAX, commit_parcels, submit_surely
-from twinledger.client.private_series.sorting import Parcel, error_of, stored_value
-from twinledger.client.private_series.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import sample_of
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.consortium.operations.kind import read_reason
 from twinledger.credentials.identity import Identity

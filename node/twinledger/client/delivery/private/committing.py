@@ -11,15 +11,15 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 from twinledger.client.connection.failures import Expired, Rejected
+from twinledger.client.delivery.private.sorting import Parcel
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.sorting import Parcel
 from twinledger.client.private_series.transport import SegmentTransport
-from twinledger.client.private_series.trusted import trusted_answers
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
+from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.segments.files import pack

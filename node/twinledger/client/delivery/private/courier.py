@@ -18,17 +18,17 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run, joined
+from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
+from twinledger.client.delivery.private.choosing import Chooser
+from twinledger.client.delivery.private.committing import ATTEMPTS_MAX, commit_parcels
+from twinledger.client.delivery.private.sorting import WEIGHT_MAX, Parcel, Refusal, Sorter
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.readers import left_out
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.binding import Binder, bind_operations, notes_of
-from twinledger.client.private_series.choosing import Chooser
-from twinledger.client.private_series.committing import ATTEMPTS_MAX, commit_parcels
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.client.private_series.sorting import WEIGHT_MAX, Parcel, Refusal, Sorter
-from twinledger.client.private_series.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.sending.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of

@@ -5,16 +5,16 @@ from typing import NamedTuple, Self
 
 from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.loads import Run
+from twinledger.client.delivery.private.committing import submit_surely
+from twinledger.client.delivery.private.courier import PrivateCourier
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.committing import submit_surely
-from twinledger.client.private_series.courier import PrivateCourier
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.client.private_series.write_terms import Binding, SeriesTerms
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
+from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger import names

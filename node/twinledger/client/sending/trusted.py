@@ -4,11 +4,12 @@ A proof would have to wait for certification, and a writer may lack the right to
 is the word of the own member's node, or else of so many members that one of them is honest.
 """
 
+import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
-from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Deadline, Pauses
 from twinledger.client.connection.failures import (
     RETRYABLE,
     NotSigned,
@@ -17,9 +18,8 @@ from twinledger.client.connection.failures import (
 )
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Patience
-from twinledger.client.reading.single_node import ask_consortium
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 
 _Answer = TypeVar("_Answer")
 
@@ -33,7 +33,9 @@ async def has_private_series(session: Session) -> bool:
     if not (session.has_protocol_3 or session.lacks_protocol_3):
         for node in _in_order(session)[:2]:
             try:
-                answer = await ask_consortium(node, LATE_SECONDS / 2)
+                answer = await node.consortium.GetConsortium(
+                    GetConsortiumRequest(), timeout=LATE_SECONDS / 2
+                )
                 session.note_protocol(answer.protocol, is_believed=True)
                 break
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
@@ -48,13 +50,13 @@ async def trusted_answers(
     seconds: float | None,
 ) -> list[_Answer]:
     """Returns the own member's answer, or those of enough members with the same substance."""
-    patience = Patience(session, seconds)
+    deadline, pauses = Deadline(session.seconds(seconds)), Pauses(session.nodes)
     while True:
         votes: dict[bytes, dict[str, _Answer]] = {}
         failures = []
         for node in _in_order(session):
             try:
-                answer = await call(node, min(ATTEMPT_SECONDS, patience.remaining / 2))
+                answer = await call(node, min(ATTEMPT_SECONDS, deadline.remaining / 2))
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 failures.append(_failure(session, node, error))
                 if session.is_own(node.endpoint) and failures[-1].code not in _OF_ONE_NODE:
@@ -69,8 +71,10 @@ async def trusted_answers(
         if not failures or (votes and failures[0].code is not Code.NOT_A_READER):
             detail = "too few members' nodes agree on who may get the samples"
             failures.insert(0, LedgerError(Code.CONNECTION_LOST, detail))
-        if not await patience.pause(failures):
+        pause_seconds = pauses.next(failures[0])
+        if RETRYABLE.isdisjoint(it.code for it in failures) or pause_seconds >= deadline.remaining:
             raise failures[0]
+        await asyncio.sleep(pause_seconds)
 
 
 def _in_order(session: Session) -> list[RemoteNode]:

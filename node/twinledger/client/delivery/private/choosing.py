@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from twinledger.client.private_series.privacy import Privacy, audience
-from twinledger.client.private_series.write_terms import Binding, SeriesTerms
+from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code
 from twinledger.twins.private.collections import collection_id

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.private_series.trusted import trusted_answers
+from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.twins.private.collections import collection_id, first_kept_day
