@@ -56,7 +56,6 @@ from twinledger.twins.models import ModelRecord
 from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key
 from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.twins.series.totals import TotalsKey
-from twinledger.twins.state_kinds import read_leaf
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
@@ -68,7 +67,9 @@ if TYPE_CHECKING:
         verified_models,
         verified_streams,
     )
+    from twinledger.twins import state_kinds
 else:
+    state_kinds = deferred("twinledger.twins.state_kinds")
     proven_records = deferred("twinledger.client.reading.proven_records")
     proven_trace = deferred("twinledger.client.reading.proven_trace")
     rule_pages = deferred("twinledger.client.reading.rule_pages")
@@ -276,7 +277,8 @@ class VerifiedReads:
             answer = await light.ask(proofs.Question("property", fields), timeout_seconds)
             leaf = answer.claim.leaf
             return cast(
-                "PrivateSeries | None", leaf and read_leaf(twin_id, leaf.key, leaf.record)[1]
+                "PrivateSeries | None",
+                leaf and state_kinds.read_leaf(twin_id, leaf.key, leaf.record)[1],
             )
         twin = await self.complete_twin(twin_id, timeout_seconds)
         return next((each for each in twin.private_series if each.name == series), None)
