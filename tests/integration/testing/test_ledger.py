@@ -147,7 +147,7 @@ def test_the_command_line_reads_and_writes_a_year_later():
         ({"members": "maker"}, "members"),
         ({"members": ["a", "a"]}, "named twice"),
         ({"members": ["../a"]}, "is not 1 to 62"),
-        ({"protocol": 3}, "protocol is 1 or 2, not 3"),
+        ({"protocol": 4}, "protocol is 1 or 2 or 3, not 4"),
     ],
 )
 def test_bad_arguments_are_refused_before_anything_starts(arguments, text):

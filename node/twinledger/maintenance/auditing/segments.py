@@ -86,7 +86,7 @@ class SegmentAudit:
             self.checked += 1
         replaced = set[int]()
         for seal in record.seals:
-            is_disputed = self.store.member in map(member_of, seal.disputed)
+            is_disputed = self.store.member in {member_of(each) for each in seal.disputed}
             if not is_disputed and (copy := sound.get(file_id(day, seal).name)):
                 with suppress_codes(Code.BAD_SEGMENT):
                     replaced |= set(range(1, seal.segments + 1)) - missing_segments(_open(copy))
