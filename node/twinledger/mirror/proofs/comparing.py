@@ -39,7 +39,7 @@ from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
-from twinledger.twins.private.bindings import PRIVATE_SERIES, private_series_key
+from twinledger.twins.private.bindings import PRIVATE_SERIES, find_private_series
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.series.range_totals import Totals, combined, of_periods
 from twinledger.twins.series.totals import TotalsKey
@@ -409,10 +409,6 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         if leaf.span and key in stored and same(stored[key].decoded, leaf.decoded):
             proven[key] = Leaf(stored[key].value, None, leaf.span)
     require_equal(proven, stored, f"the values of {claim.id}")
-    for each in () if view.is_past else claim.leaves:
-        if each.key in keys and each.key.startswith(PRIVATE_SERIES):
-            own = view.state.get(private_series_key(claim.id, each.key.decode().split("/", 2)[2]))
-            require_equal(each.record, own, f"the private series of {claim.id}")
     _require_contents(view, twin, [leaf for leaf in claim.leaves if leaf.key in keys])
 
 
@@ -422,6 +418,9 @@ def _require_contents(view: View, twin: TwinDetail, leaves: Sequence[claims.Disc
     subject = f"the private values and files of {twin.id}"
     if not view.is_past:
         require_equal(proven, {each.path: each for each in twin.contents}, subject)
+        for series in records.get("private_series", ()):
+            stored = find_private_series(view.state, twin.id, series.name)
+            require_equal(series, stored, f"the private series of {twin.id}")
     # Of the past the mirror states only versions, and lacks those that lie too far back.
     for each in twin.contents:
         other = proven.get(each.path)

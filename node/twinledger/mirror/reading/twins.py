@@ -17,7 +17,7 @@ from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.private import bindings
+from twinledger.mirror.reading.private import bindings, latest
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -164,10 +164,14 @@ def _private_points(moment: Moment, key: str, ids: Select[Any], limit: int) -> d
     private = [each for (each,) in view.rows(query.order_by(twin_id).limit(POINTS_MAX))]
     points = dict[str, Point]()
     for first in range(0, len(private), size := max(limit, _IDS_PER_QUERY)):
-        for each, it in fetching.readable_values(
-            moment, private[first : first + size], key
-        ).items():
-            points[each] = Point(key, it.value, it.time_us, it.version, it.segment_height)
+        some = private[first : first + size]
+        public = fetching.readable_values(replace(moment, view=view.in_public()), some, key)
+        for each, it in latest.chosen(moment, bindings.among(view, key, some), public.items()):
+            if isinstance(it, Value):
+                points[each] = Point(key, it.value, it.time_us, it.version)
+            elif large_values.may_decode(view, it.json):
+                value = large_values.decode(view, it.json, it.number)
+                points[each] = Point(key, value, it.time_us, None, it.height)
         if len(points) >= limit:
             break
     return points

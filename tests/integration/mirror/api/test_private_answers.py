@@ -19,7 +19,7 @@ DAY = {"from": "2025-01-01", "to": "2025-01-02"}
 
 
 def record(rig: Rig, twin_id: str, *samples) -> None:
-    rig.ledger.twins.record(twin_id, {"pulse": [*samples]}, readers=["identity:utility/nurse"])
+    rig.ledger.twins.record(twin_id, {"pulse": [*samples]})
     follow(rig)
 
 
@@ -42,6 +42,9 @@ def rig(tmp_path_factory):
         rig.admit("porter")
         rig.write(op.create_twin("ann"), op.create_twin("bob"))
         rig.write(op.record("ann", {"pulse": [(T0, 60.5)]}))
+        rig.write(
+            *(op.bind_series(it, ["pulse"], ["identity:utility/nurse"]) for it in ("ann", "bob"))
+        )
         record(rig, "ann", (T0 + 1, 71.5), (T0 + 2, 72.5))
         yield rig
         rig.run(cancel_and_wait(task))

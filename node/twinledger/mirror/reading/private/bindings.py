@@ -5,12 +5,13 @@ Readers are those of the newest state. Every slot that a query gives the lake co
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
-from functools import cache, partial
 from typing import Any, NamedTuple
 
 from sqlalchemy import LargeBinary, Select, cast, false, func, select
 
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import decode_leaf
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import is_sqlite, refuse_when_late, streamed
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
@@ -29,6 +30,9 @@ from twinledger.twins.private.bindings import (
     find_private_twin,
 )
 from twinledger.twins.private.keys import BINDING_SHIFT, SERIES_SHIFT, TWIN_SHIFT
+
+_ORIGIN, _NUMBER, _RESTRICTED = (encode(it)[1:] for it in ("origin", "number", "restricted"))
+"""Keys in the maps of records, where they have no tag."""
 
 
 class Bound(NamedTuple):
@@ -118,17 +122,20 @@ def of_key(view: View, key: str) -> list[Bound]:
 
 def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
     twin_id, name = ids.selected_columns[0], key.removeprefix(SERIES_PREFIX)
-    series, access = _series_record(view, twin_id, key), cache(partial(_access, view))
+    series, known = _series_record(view, twin_id, key), dict[bytes, Any]()
     query = ids.add_columns(series, _twin_record(view, twin_id))
     query = query.where(series.is_not(None), rights.reads(view, twin_id, key))
     with closing(streamed(view.connection, query)) as batches:
         for batch in batches:
             refuse_when_late(view.connection)
             for each, raw_series, raw_twin in batch:
-                record = PrivateSeries.decode(name, raw_series)
-                begun, readable = access(record.bindings)
+                # Decoding would take most of the time, and a fleet's records begin alike.
+                if (head := raw_series[: raw_series.rindex(_ORIGIN)]) not in known:
+                    record = PrivateSeries.decode(name, raw_series)
+                    known[head] = record.number, *_access(view, record.bindings)
+                position, begun, readable = known[head]
                 if begun:
-                    number = _number(PrivateTwin.decode(raw_twin).number, record.number)
+                    number = _number(_twin_number(raw_twin), position)
                     yield Bound(each, key, number, begun, readable)
 
 
@@ -170,6 +177,11 @@ def _access(
         for position, each in enumerate(begun)
         if lake and each.is_read_by(view.reader) and each.is_held_by(lake.member)
     )
+
+
+def _twin_number(raw: bytes) -> Any:
+    """Returns the number in a `PrivateTwin`, before which it has only a height and hex digits."""
+    return decode_leaf(raw[raw.index(_NUMBER) + len(_NUMBER) : raw.index(_RESTRICTED)])
 
 
 def _number(twin: int, series: int) -> int:

@@ -100,13 +100,25 @@ def merged(
     moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value]]:
     """Yields twins with their last samples, given the last public ones and the private series."""
+    by_number = {each.number: each for each in series}
+    fleet.changes(moment.view, series)
+    for twin_id, it in chosen(moment, series, public):
+        if isinstance(it, Logged):
+            yield twin_id, value_of(moment.view, by_number[it.slot >> SERIES_SHIFT], it)
+        else:
+            yield twin_id, it
+
+
+def chosen(
+    moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
+) -> Iterator[tuple[str, Value | Logged]]:
+    """Like `merged`, but looks up no origin of a private sample."""
     last = rows(moment, series)
     others = {(twin_id, value.key): value for twin_id, value in public}
-    fleet.changes(moment.view, series)
     for each in series:
         row, value = last.get(each.number), others.pop((each.twin_id, each.key), None)
         if row and is_last(moment, each, row, value.time_us if value else None):
-            yield each.twin_id, value_of(moment.view, each, row)
+            yield each.twin_id, row
         elif value and public_is_last(moment, each, row, value.time_us):
             yield each.twin_id, value
     yield from ((twin_id, value) for (twin_id, _), value in others.items())

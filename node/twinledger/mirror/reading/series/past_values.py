@@ -4,11 +4,13 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Row, select
+from sqlalchemy import Row, func, select
 
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.private import bindings
 from twinledger.mirror.reading.sql import large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
@@ -100,8 +102,11 @@ def value_at(
 ) -> PastValue:
     """Returns a key's value after a version. Knowing that version's time saves work for series.
 
-    Later corrections of the samples count only if `corrected` is true.
+    Later corrections of the samples count only if `corrected` is true. A series that was private by
+    then is missing, as it is for a rule.
     """
+    if _was_private(view, twin_id, key, version):
+        return PastValue(MISSING)
     if not is_series(key):
         changes = select(*CHANGE_COLUMNS).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
         changes = changes.where(_CHANGES.version <= version).order_by(_CHANGES.version.desc())
@@ -125,6 +130,15 @@ def value_at(
         ):
             return PastValue(_decoded(view, row.json, row.number), row.version, row.time_us)
     return PastValue(UNKNOWN if version and _may_be_pruned(view, twin_id, key) else MISSING)
+
+
+def _was_private(view: View, twin_id: str, key: str, version: int) -> bool:
+    if (series := bindings.find(view, twin_id, key)) is None:
+        return False
+    query = select(func.min(_UPDATES.version)).filter_by(
+        twin_id=twin_id, height=series.bindings[0].begun, kind=EventKind.SERIES_BOUND.value
+    )
+    return version >= (view.scalar(query) or 0)
 
 
 def _decoded(view: View, json: str | None, number: float | None = None) -> object:

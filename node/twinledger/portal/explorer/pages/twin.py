@@ -249,6 +249,11 @@ class _TwinPage:
     async def keep_up(self) -> None:
         """Shows new updates, unless the user is looking at the past."""
         if self._slider.at_us is not None:
+            if self._twin and self._twin.private_series:  # an erasure also reaches the past
+                private = self._twin.private_series
+                await self._values.keep_up()
+                if self._twin and self._twin.private_series != private:
+                    await self.move()
             return
         before, readings = _marks_of_change(self._twin), _readings_of(self._twin)
         await self._toolbar.keep_up()

@@ -3,12 +3,14 @@
 import json
 import math
 import random
+import re
 from dataclasses import replace
 from zoneinfo import ZoneInfo
 
 import pytest
 from sqlalchemy import event
 
+from tests.support.cli.pages import DOCS
 from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model, telemetry
 from tests.support.twins.predictions import forecast
@@ -184,9 +186,13 @@ QUESTIONS = {
         for t in ("mixed", "moved", "plain")
     ],
 }
+QUICK = QUESTIONS.keys() - {"other filters", "ranking in one unit", "ranking of counters", "menu"}
 
 
-@pytest.mark.parametrize("question", QUESTIONS)
+@pytest.mark.parametrize(
+    "question",
+    [it if it in QUICK else pytest.param(it, marks=pytest.mark.full) for it in QUESTIONS],
+)
 def test_a_reader_gets_the_answer_of_a_public_series(site, question):
     public, private = (comparable(site.ask(QUESTIONS[question], n), n) for n in ("depth", "level"))
     assert public
@@ -224,3 +230,10 @@ def test_no_private_value_is_in_a_statement_to_the_database(site):
     for each in (it.value for it in values if it.segment_height):
         assert repr(each) not in text
         assert typed(each).sort_key not in text
+
+
+def test_the_manual_s_condition_leaves_out_the_stale_row_of_a_private_series(site):
+    name = "SQLite" if site.database.path else "PostgreSQL"
+    condition = re.search(rf"\* {name}: `(.*private.*)`", (DOCS / "sql.md").read_text("utf-8"))[1]
+    rows = site.rows(f"SELECT twin_id FROM series s WHERE name = 'level' AND {condition}")
+    assert sorted(rows) == [("open",), ("open-2",)]

@@ -13,11 +13,13 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.reading import details, twins
 from twinledger.mirror.reading.series import corrections, live, ranking, samples, totals
+from twinledger.mirror.reading.series.past_values import value_at
 from twinledger.mirror.trials.checking import check
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.portal.public.choosing import choose
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.series.corrections import SampleChange
 
 OTHER = "maker/admin"
@@ -173,3 +175,8 @@ def test_trials_and_publications_say_that_a_series_is_private(site):
     assert "rules cannot see" in site.ask(check, RULE).warnings[-1].message
     with refused(Code.BAD_REQUEST):
         site.ask(choose, "Tank", ["level"], [], [])
+
+
+def test_the_causes_of_rules_lack_a_series_from_its_binding_on(site):
+    values = [site.ask(value_at, "tank", "telemetry/level", version).value for version in (2, 3)]
+    assert values == [3.0, MISSING]
