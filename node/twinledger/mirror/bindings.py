@@ -10,9 +10,9 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import sparse_json
 from twinledger.mirror.reading.causes import disclosure
-from twinledger.mirror.reading.private import bindings as private
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.series.past_values import keys_holding
+from twinledger.mirror.reading.sql import bindings as private
 from twinledger.mirror.reading.view import View
 from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.private.contracts import series_at

@@ -261,3 +261,14 @@ def proof_of(rig: Rig, path: str, by: str | None = None, **parameters: Any) -> A
     assert verify(bundle, rig.ledger.chain_id).as_json()["facts"] == proof["facts"]
     assert not (by and SECRET.encode() in bundle)
     return proof
+
+
+def closed(document: Any) -> Any:
+    """Returns the components, changed so that a record may have no field that they do not name."""
+    extended = ("CheckedProof", "Operation")
+    return {
+        name: schema | {"unevaluatedProperties": False, "properties": fields | {"proof": {}}}
+        if (fields := schema.get("properties")) and not name.startswith(("v1.", *extended))
+        else schema
+        for name, schema in document["components"]["schemas"].items()
+    }

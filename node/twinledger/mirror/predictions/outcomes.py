@@ -9,11 +9,11 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.private.fleet import Counted
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.fleet import Counted
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.scoring import Recorded
 from twinledger.proofs.series.gaps import Gap

@@ -21,11 +21,11 @@ from twinledger.mirror.predictions.answers import (
 from twinledger.mirror.predictions.outcomes import Outcomes
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.private.fleet import Counted
 from twinledger.mirror.reading.series import past_values, units
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.private.fleet import Counted
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.predictions import form, scoring
 from twinledger.predictions.form import (

@@ -25,9 +25,10 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.reading.private import bindings, gaps
 from twinledger.mirror.reading.series import totals
 from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.claims import (
     BlockOutcomes,

@@ -9,7 +9,7 @@ Read in this order:
 * `models` and `filtering`: which twins a query is about; `warnings` with `operand_checks`;
 * the queries: `twins` with `details` and `path_values`, `history`, `facets`,
   `chain`, `consortium`, `overview`, and `rules`;
-* `series`, the queries about values over time; `private` adds private samples to all queries;
+* `series`, the queries about values over time;
 * `contents`, the one query that also needs the node: private values and files;
-* `sql`, from which the queries about twins are built.
+* `sql`, from which the queries about twins are built; `sql.private` adds private samples.
 """

@@ -26,13 +26,13 @@ from twinledger.mirror.reading.answers import (
     Value,
 )
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private import bindings, fleet, gaps, latest
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import corrections, units
-from twinledger.mirror.reading.sql import fetching, link_properties, rights, sample_values
+from twinledger.mirror.reading.sql import bindings, fetching, link_properties, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import alias
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
+from twinledger.mirror.reading.sql.private import fleet, gaps, latest
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import GapKind
 from twinledger.twins.commands import Command

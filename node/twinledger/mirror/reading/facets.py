@@ -19,13 +19,13 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantit
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private import bindings, fleet
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.sql import bindings, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 

@@ -9,10 +9,9 @@ from sqlalchemy import literal, select
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private import bindings
-from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.series import units
-from twinledger.mirror.reading.sql import fetching, typed_lookups
+from twinledger.mirror.reading.sql import bindings, fetching, typed_lookups
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 

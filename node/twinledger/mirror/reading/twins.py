@@ -17,11 +17,11 @@ from twinledger.mirror.reading.details import get
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.private import bindings, latest
 from twinledger.mirror.reading.series import units
-from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
+from twinledger.mirror.reading.sql import bindings, fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick
+from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 

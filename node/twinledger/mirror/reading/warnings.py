@@ -21,11 +21,11 @@ from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private import bindings, gaps, latest
-from twinledger.mirror.reading.sql import rights, typed_lookups
+from twinledger.mirror.reading.sql import bindings, rights, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.private import gaps, latest
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.family import abbreviated_by

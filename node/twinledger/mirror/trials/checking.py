@@ -11,9 +11,8 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.private import bindings
 from twinledger.mirror.reading.series.past_values import keys_holding
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import bindings, rights
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
 from twinledger.rule_text import (

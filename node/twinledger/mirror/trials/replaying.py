@@ -20,13 +20,13 @@ from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.private import bindings, fleet, gaps
-from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.series.corrections import count_in
 from twinledger.mirror.reading.series.past_values import keys_below, keys_holding, value_at
 from twinledger.mirror.reading.series.samples import span_in
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import bindings, rights
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials import clocks
 from twinledger.mirror.trials.answers import Trial, TrialOutcome

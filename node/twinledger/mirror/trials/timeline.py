@@ -17,12 +17,12 @@ from twinledger.mirror.database.corrected_samples import AS_RECORDED
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
-from twinledger.mirror.reading.private.log import Log, Logged
 from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed_value, value_at
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.large_values import items_in
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.deciding import CAUSES
 from twinledger.twins.rules.definitions import Definition

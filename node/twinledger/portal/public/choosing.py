@@ -16,7 +16,7 @@ from twinledger.ledger.escapes import escape_path, escape_relationship, path_nam
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private.bindings import is_private, keys_by_twin
+from twinledger.mirror.reading.sql.bindings import is_private, keys_by_twin
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.portal.public.content import RECORD_BYTES_MAX, in_other_form, is_below

@@ -20,7 +20,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private.bindings import keys_of_twin
+from twinledger.mirror.reading.sql.bindings import keys_of_twin
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
 from twinledger.twins import state_kinds

@@ -5,14 +5,13 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import jsonschema_rs
 import pytest
 
 from tests.support.execution.ruling import adopted
 from tests.support.lengths import endurance, only_full
-from tests.support.mirror.rig import DAY_US, Rig, restricted, rig_in
+from tests.support.mirror.rig import DAY_US, Rig, closed, restricted, rig_in
 from tests.support.servers.postgres import empty_database
 from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
@@ -122,17 +121,6 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "get_score": [f"{twin}.flow/score"],
         "list_models": ["/models"],
         "get_model": ["/models/dtmi:utility:Valve;1?proof=true"],
-    }
-
-
-def closed(document: Any) -> Any:
-    """Returns the components, changed so that a record may have no field that they do not name."""
-    extended = ("CheckedProof", "Operation")
-    return {
-        name: schema | {"unevaluatedProperties": False, "properties": fields | {"proof": {}}}
-        if (fields := schema.get("properties")) and not name.startswith(("v1.", *extended))
-        else schema
-        for name, schema in document["components"]["schemas"].items()
     }
 
 

@@ -1,13 +1,12 @@
 """A private series from a real node to REST: answers, proofs, a correction and the live stream."""
 
 import asyncio
+from itertools import islice
 
 import jsonschema_rs
 import pytest
 
-from tests.integration.mirror.api.test_description import closed
-from tests.integration.mirror.api.test_events import updates
-from tests.support.mirror.rig import Rig, proof_of, rig_in
+from tests.support.mirror.rig import Rig, closed, proof_of, rig_in
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.limits import DAY_US
@@ -97,7 +96,7 @@ def test_a_stream_has_new_samples_and_a_correction_through_rest(rig: Rig):
             "/twins/bob/corrections", method="POST", json=change, headers=rig.nurse
         )
         assert answer.ok, answer.text
-        first, second = updates((each for each in stream if "private" in each.data), 2)
+        first, second = islice((each for each in stream if "private" in each.data), 2)
     assert first.data["private"][0]["values"] == [58.5]
     assert second.data["private"][0]["corrections"] == rig.get("/corrections", "nurse")["items"]
     assert rig.get("/twins/bob/values/pulse", "nurse", proof="true")["value"] == 85.5

@@ -11,10 +11,10 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.private.log import ARRIVALS, Log
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.log import ARRIVALS, Log
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.series.range_totals import of_periods

@@ -15,15 +15,15 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.private import bindings, changes, gaps
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.private.changes import Correction
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import units
-from twinledger.mirror.reading.sql import large_values, rights, sample_values
+from twinledger.mirror.reading.sql import bindings, large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.private import changes, gaps
+from twinledger.mirror.reading.sql.private.changes import Correction
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import merged
 from twinledger.proofs.wording.phrases import plural

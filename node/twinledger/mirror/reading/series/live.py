@@ -10,11 +10,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.mirror.database import values
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.private import bindings, changes, gaps, log
-from twinledger.mirror.reading.private.bindings import Bound
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.series.corrections import CorrectedSample
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import ALWAYS
+from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.series.gaps import Gap

@@ -10,8 +10,7 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.private import bindings
-from twinledger.mirror.reading.sql import large_values, sample_values
+from twinledger.mirror.reading.sql import bindings, large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX

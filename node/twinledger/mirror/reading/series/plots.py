@@ -14,13 +14,14 @@ from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
-from twinledger.mirror.reading.private import bindings, gaps
-from twinledger.mirror.reading.private.changes import newest
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.series.corrections import CorrectedSample
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
+from twinledger.mirror.reading.sql.private import gaps
+from twinledger.mirror.reading.sql.private.changes import newest
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 
 POINTS_MAX: Final = 500

@@ -31,15 +31,15 @@ from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.private import bindings, fleet, gaps
-from twinledger.mirror.reading.private.rankings import Entrants
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.series.unranked import Absentees
-from twinledger.mirror.reading.sql import buckets, rights
+from twinledger.mirror.reading.sql import bindings, buckets, rights
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
+from twinledger.mirror.reading.sql.private import fleet, gaps
+from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter

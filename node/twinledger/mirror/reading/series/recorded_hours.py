@@ -11,12 +11,11 @@ from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
-from twinledger.mirror.reading.private import bindings
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import samples, totals
-from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql import bindings, large_values
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 
 _ONLY_PUBLIC: Final = "The series is private. These are only its samples from before that."

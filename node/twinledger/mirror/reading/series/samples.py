@@ -32,10 +32,8 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
-from twinledger.mirror.reading.private import bindings, fleet, gaps, latest
-from twinledger.mirror.reading.private.log import Log, Logged
 from twinledger.mirror.reading.series import arrivals, corrections, units
-from twinledger.mirror.reading.sql import large_values, sample_values, typed_lookups
+from twinledger.mirror.reading.sql import bindings, large_values, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.buckets import (
     Doubts,
@@ -48,6 +46,8 @@ from twinledger.mirror.reading.sql.buckets import (
 from twinledger.mirror.reading.sql.counters import CounterKind, Event
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
+from twinledger.mirror.reading.sql.private import fleet, gaps, latest
+from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.series.gaps import Gap

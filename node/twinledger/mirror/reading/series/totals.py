@@ -15,11 +15,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
-from twinledger.mirror.reading.private import gaps
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.private import gaps
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.series.range_totals import (

@@ -16,8 +16,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 
 _TWINS_AT_ONCE: Final = 500

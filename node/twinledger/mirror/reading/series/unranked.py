@@ -22,13 +22,13 @@ from twinledger.mirror.reading.answers import (
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter, keys_of
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.private.rankings import Entrants
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import plural

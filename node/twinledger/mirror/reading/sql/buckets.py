@@ -23,10 +23,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading.answers import Bucket
-from twinledger.mirror.reading.private.log import Log
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, CounterKind, Event, exact
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
+from twinledger.mirror.reading.sql.private.log import Log
 
 COUNTER_SAMPLES_MAX: Final = 2_000_000
 """The most samples from which one query computes increases."""

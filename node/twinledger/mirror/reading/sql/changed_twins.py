@@ -16,10 +16,10 @@ from twinledger.mirror.database.connecting import refuse_when_late, streamed
 from twinledger.mirror.database.deriving.typed_values import Item, items_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.filtering.predicates import Predicate
-from twinledger.mirror.reading.private import latest
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.sql.typed_lookups import below, key_of, masked, sources_of
 from twinledger.mirror.reading.view import View
 

@@ -8,10 +8,10 @@ from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value, is_series
-from twinledger.mirror.reading.private import bindings, latest
-from twinledger.mirror.reading.sql import large_values, rights, sample_values
+from twinledger.mirror.reading.sql import bindings, large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows, original_version
+from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.view import View
 
 _OF_UPDATE: Final = ("authors", "observed_at_us", "block_time_us", "height", "transaction_index")

@@ -13,8 +13,7 @@ from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, sel
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.private import bindings
-from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.sql import bindings, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
 

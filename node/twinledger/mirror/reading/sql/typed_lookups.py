@@ -27,11 +27,11 @@ from twinledger.mirror.database.deriving.typed_values import ORDERED_KINDS, Item
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.filtering.filters import Operator, keys_of
 from twinledger.mirror.reading.filtering.predicates import ORDERINGS, Comparison, Predicate
-from twinledger.mirror.reading.private import latest
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment, Pick
+from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.view import View
 
 _NEXT_KIND: Final = """SELECT sort_key FROM typed_values

@@ -12,8 +12,9 @@ from twinledger.ledger.escapes import twin_name
 from twinledger.mirror.reading import facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
-from twinledger.mirror.reading.private import bindings, latest
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
     claims,

@@ -15,7 +15,7 @@ from twinledger.ledger.escapes import path_name
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail
 from twinledger.mirror.reading.contents import ContentDetail
-from twinledger.mirror.reading.private import gaps
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.portal.explorer import claims, elements, verifying, words
 from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.editing.notes import kind_of

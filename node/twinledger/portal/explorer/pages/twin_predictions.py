@@ -10,8 +10,8 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.private import gaps
 from twinledger.mirror.reading.series import plots
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import charts, drawings, elements, vocabulary, words
 from twinledger.portal.explorer.charts import Drawing, Extent, TimeChart

@@ -17,6 +17,8 @@ from twinledger.mirror.reading.series.past_values import value_at
 from twinledger.mirror.trials.checking import check
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.portal.public.choosing import choose
+from twinledger.portal.public.content import public_content
+from twinledger.portal.public.settings import Publication, PublicSettings
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.rules.evaluating import MISSING
@@ -180,3 +182,10 @@ def test_trials_and_publications_say_that_a_series_is_private(site):
 def test_the_causes_of_rules_lack_a_series_from_its_binding_on(site):
     values = [site.ask(value_at, "tank", "telemetry/level", version).value for version in (2, 3)]
     assert values == [3.0, MISSING]
+
+
+def test_a_public_page_has_no_value_of_a_series_that_became_private(site):
+    publication = Publication(model="Tank", values=("telemetry/level",))
+    settings = PublicSettings.new(bytes(32), "utility").changed(publications=[publication])
+    pages = [repr(site.ask(public_content, settings, each)) for each in ("open", "tank")]
+    assert ("value=10.0" in pages[0], "value=None" in pages[1]) == (True, True)

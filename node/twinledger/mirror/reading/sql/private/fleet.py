@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.reading.answers import Reporters
-from twinledger.mirror.reading.private.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import Bound, slots_of
 from twinledger.mirror.reading.sql.counters import CONTEXT
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.view import View

@@ -13,13 +13,13 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.deriving.typed_values import Item, items_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Value
-from twinledger.mirror.reading.private import bindings, fleet, gaps
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.private.fleet import RECENCY, SERIES
-from twinledger.mirror.reading.private.log import Log, Logged
-from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql import bindings, large_values
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.private import fleet, gaps
+from twinledger.mirror.reading.sql.private.fleet import RECENCY, SERIES
+from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.twins.private.keys import SERIES_SHIFT

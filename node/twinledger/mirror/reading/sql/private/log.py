@@ -13,10 +13,18 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Bucket
-from twinledger.mirror.reading.private import bindings, fleet
-from twinledger.mirror.reading.private.bindings import Bound, slots_of
-from twinledger.mirror.reading.private.fleet import ORDER, RECENCY, Change, Counted, Readings, Sums
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.bindings import Bound, slots_of
 from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.private import fleet
+from twinledger.mirror.reading.sql.private.fleet import (
+    ORDER,
+    RECENCY,
+    Change,
+    Counted,
+    Readings,
+    Sums,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import Origin
 

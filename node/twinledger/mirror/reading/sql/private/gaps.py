@@ -10,9 +10,9 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import first_few
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.private.fleet import in_calendar
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.fleet import in_calendar
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.twins.private.bindings import SeriesBinding

@@ -8,11 +8,12 @@ from typing import Any, Final, NamedTuple, Self
 from sqlalchemy import Select
 
 from twinledger.mirror.reading.answers import Bucket, UnrankedReason
-from twinledger.mirror.reading.private import bindings, fleet, gaps
-from twinledger.mirror.reading.private.bindings import Bound
-from twinledger.mirror.reading.private.fleet import Counted
-from twinledger.mirror.reading.private.log import Log
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private import fleet, gaps
+from twinledger.mirror.reading.sql.private.fleet import Counted
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 
 _MIXED_EXAMINED: Final = 20
