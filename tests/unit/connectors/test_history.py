@@ -6,13 +6,14 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from tests.support.execution.transactions import signed
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Expired, LedgerError
 from twinledger.connectors.history import settled_height
 from twinledger.connectors.store import Pending
 
 EXPIRY_US, HEAD = 1_000, 9
-PENDING = Pending(Mock(id=b"ours", expires_at_us=EXPIRY_US), 3, [Mock(twin="pump")])
+PENDING = Pending(Mock(id=b"ours", raw=signed(), expires_at_us=EXPIRY_US), 3, [Mock(twin="pump")])
 
 
 def forgetful_ledger(
@@ -25,10 +26,13 @@ def forgetful_ledger(
         for update in [Mock(withheld=withheld, origin=origin)][after_version:]:
             yield update
 
+    def relay(transaction: Mock, *_: object) -> None:
+        # Any other transaction is to make a block. Its expiry says nothing about ours.
+        raise LedgerError(Code.OUTCOME_UNKNOWN) if transaction.id == b"ours" else Expired("")
+
     return Mock(
         now_us=2 * EXPIRY_US,
-        # The second transaction is to make a block. Its expiry says nothing about the first.
-        _writer=Mock(relay=AsyncMock(side_effect=[LedgerError(Code.OUTCOME_UNKNOWN), Expired("")])),
+        _writer=Mock(relay=AsyncMock(side_effect=relay)),
         head=AsyncMock(return_value=Mock(header=Mock(height=HEAD, time_us=block_time_us))),
         twins=Mock(
             get=AsyncMock(return_value=Mock(height=twin_height, version=1)), history=history
@@ -54,3 +58,10 @@ def test_the_history_of_a_node_that_is_behind_decides_nothing():
 def test_a_withheld_update_may_be_its_own():
     with refused(Code.READING_UNCERTAIN):
         asyncio.run(settled_height(forgetful_ledger(withheld=True), PENDING))
+
+
+def test_the_nodes_are_asked_again_once_block_time_has_passed_its_expiry():
+    ledger = forgetful_ledger(withheld=True)
+    ledger._writer.relay.side_effect = [LedgerError(Code.EXPIRED), Expired("")]
+    with pytest.raises(Expired):
+        asyncio.run(settled_height(ledger, PENDING))
