@@ -272,8 +272,6 @@ const (
 	ErrBadSegment Code = "BAD_SEGMENT"
 	// ErrBadSeal: The seal does not fit the day's segments and seals.
 	ErrBadSeal Code = "BAD_SEAL"
-	// ErrRuleReadsSeries: A rule would not see the samples of a private series.
-	ErrRuleReadsSeries Code = "RULE_READS_SERIES"
 	// ErrContentMismatch: The bytes are not those that the ledger vouches for.
 	ErrContentMismatch Code = "CONTENT_MISMATCH"
 	// ErrContentUnavailable: No holder can deliver the private value or file now.
@@ -732,6 +730,8 @@ const (
 	ErrImportIncomplete Code = "IMPORT_INCOMPLETE"
 	// ErrExportFailed: The export could not be written.
 	ErrExportFailed Code = "EXPORT_FAILED"
+	// ErrRuleReadsSeries: A rule would not see the samples of a private series.
+	ErrRuleReadsSeries Code = "RULE_READS_SERIES"
 	// ErrApprovalNotNeeded: No approval was asked for, because none is needed.
 	ErrApprovalNotNeeded Code = "APPROVAL_NOT_NEEDED"
 	// ErrNoLedgerNamed: The command does not say which ledger to use.
@@ -901,10 +901,9 @@ var catalogue = []catalogueEntry{
 	{ErrSeriesIsPrivate, "The series is private", "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0.", false},
 	{ErrSeriesNotBound, "The series has no readers for that time", "Check its name. If the twin was sold or the series erased, its owner names readers again.", false},
 	{ErrSeriesErased, "That period of the private series was erased or has expired", "It cannot be brought back, and takes no late samples. The twin's history says who erased it and when.", false},
-	{ErrCollectionChanged, "The readers, rights or model of a private series changed while it was written", "Nothing was recorded. Send the samples again.", false},
+	{ErrCollectionChanged, "The readers, rights or model of a private series changed while it was written", "Nothing was changed. Send the samples, or the change of readers, again.", false},
 	{ErrBadSegment, "The segment of private samples is not allowed", "Its samples count in no figure. Ask its author to mend the program that wrote it, and to send them again.", false},
 	{ErrBadSeal, "The seal does not fit the day's segments and seals", "Another seal may have come first. A mirror reads the day again by itself.", false},
-	{ErrRuleReadsSeries, "A rule would not see the samples of a private series", "Nothing was sent. No rule can reject private samples or act on them. If that is what you want, add --ignore-rules, or the option ignore_rules in a program.", false},
 	{ErrContentMismatch, "The bytes are not those that the ledger vouches for", "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed.", false},
 	{ErrContentUnavailable, "No holder can deliver the private value or file now", "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", true},
 	{ErrContentLost, "No member of the consortium has the private value or file any more", "Ask whoever kept a copy to set or attach it again.", false},
@@ -1134,6 +1133,7 @@ var catalogue = []catalogueEntry{
 	{ErrWrongClass, "The generated class cannot hold this", "Use the class of the twin's model, generate it again, or read through ledger.twins.", false},
 	{ErrImportIncomplete, "The import recorded only a part of the data", "Remove the cause, and run the same import again. It skips what is already recorded.", false},
 	{ErrExportFailed, "The export could not be written", "Remove the cause, and export again. No partial file was left.", false},
+	{ErrRuleReadsSeries, "A rule would not see the samples of a private series", "Nothing was sent. For a rule the series is missing: it neither rejects its samples nor acts on them, and a requirement that needs it rejects every update of its twin. If that is what you want, add --ignore-rules, or the option ignore_rules in a program.", false},
 	{ErrApprovalNotNeeded, "No approval was asked for, because none is needed", "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.", false},
 	{ErrNoLedgerNamed, "The command does not say which ledger to use", "Add --profile with the profile file that your admin gave you, or --devnet with the folder of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To start a trial ledger: `twinledger devnet up --dir DEVNET`.", false},
 	{ErrConnectionLost, "The node could not be reached, or the connection broke", "Check that the node runs and that its address is right, or name another node. Sending the same signed transaction again is always safe.", true},

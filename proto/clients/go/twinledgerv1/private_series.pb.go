@@ -42,7 +42,10 @@ type BindSeries struct {
 	// Compare-and-set, as in UpdateTwin.
 	ExpectedVersion *uint64 `protobuf:"varint,7,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
 	// When it was decided; microseconds since 1970. Absent: not stated.
-	ObservedAtUs  *int64 `protobuf:"varint,8,opt,name=observed_at_us,json=observedAtUs,proto3,oneof" json:"observed_at_us,omitempty"`
+	ObservedAtUs *int64 `protobuf:"varint,8,opt,name=observed_at_us,json=observedAtUs,proto3,oneof" json:"observed_at_us,omitempty"`
+	// Fails with COLLECTION_CHANGED if a series that it changes has changed after this height, at
+	// which its author read the readers. 0: no such condition.
+	AsOf          uint64 `protobuf:"varint,9,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +132,13 @@ func (x *BindSeries) GetExpectedVersion() uint64 {
 func (x *BindSeries) GetObservedAtUs() int64 {
 	if x != nil && x.ObservedAtUs != nil {
 		return *x.ObservedAtUs
+	}
+	return 0
+}
+
+func (x *BindSeries) GetAsOf() uint64 {
+	if x != nil {
+		return x.AsOf
 	}
 	return 0
 }
@@ -658,7 +668,7 @@ var File_twinledger_v1_private_series_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_private_series_proto_rawDesc = "" +
 	"\n" +
-	"\"twinledger/v1/private_series.proto\x12\rtwinledger.v1\"\xad\x02\n" +
+	"\"twinledger/v1/private_series.proto\x12\rtwinledger.v1\"\xc2\x02\n" +
 	"\n" +
 	"BindSeries\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
@@ -668,7 +678,8 @@ const file_twinledger_v1_private_series_proto_rawDesc = "" +
 	"\breplaces\x18\x05 \x01(\bR\breplaces\x12\x18\n" +
 	"\areopens\x18\x06 \x01(\bR\areopens\x12.\n" +
 	"\x10expected_version\x18\a \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12)\n" +
-	"\x0eobserved_at_us\x18\b \x01(\x03H\x01R\fobservedAtUs\x88\x01\x01B\x13\n" +
+	"\x0eobserved_at_us\x18\b \x01(\x03H\x01R\fobservedAtUs\x88\x01\x01\x12\x13\n" +
+	"\x05as_of\x18\t \x01(\x04R\x04asOfB\x13\n" +
 	"\x11_expected_versionB\x11\n" +
 	"\x0f_observed_at_us\"\x80\x02\n" +
 	"\rUnshareSeries\x12\x17\n" +

@@ -135,7 +135,6 @@ export type Code =
   | "COLLECTION_CHANGED"
   | "BAD_SEGMENT"
   | "BAD_SEAL"
-  | "RULE_READS_SERIES"
   | "CONTENT_MISMATCH"
   | "CONTENT_UNAVAILABLE"
   | "CONTENT_LOST"
@@ -365,6 +364,7 @@ export type Code =
   | "WRONG_CLASS"
   | "IMPORT_INCOMPLETE"
   | "EXPORT_FAILED"
+  | "RULE_READS_SERIES"
   | "APPROVAL_NOT_NEEDED"
   | "NO_LEDGER_NAMED"
   | "CONNECTION_LOST"
@@ -521,10 +521,9 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   SERIES_IS_PRIVATE: {"sentence": "The series is private", "nextStep": "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0."},
   SERIES_NOT_BOUND: {"sentence": "The series has no readers for that time", "nextStep": "Check its name. If the twin was sold or the series erased, its owner names readers again."},
   SERIES_ERASED: {"sentence": "That period of the private series was erased or has expired", "nextStep": "It cannot be brought back, and takes no late samples. The twin's history says who erased it and when."},
-  COLLECTION_CHANGED: {"sentence": "The readers, rights or model of a private series changed while it was written", "nextStep": "Nothing was recorded. Send the samples again."},
+  COLLECTION_CHANGED: {"sentence": "The readers, rights or model of a private series changed while it was written", "nextStep": "Nothing was changed. Send the samples, or the change of readers, again."},
   BAD_SEGMENT: {"sentence": "The segment of private samples is not allowed", "nextStep": "Its samples count in no figure. Ask its author to mend the program that wrote it, and to send them again."},
   BAD_SEAL: {"sentence": "The seal does not fit the day's segments and seals", "nextStep": "Another seal may have come first. A mirror reads the day again by itself."},
-  RULE_READS_SERIES: {"sentence": "A rule would not see the samples of a private series", "nextStep": "Nothing was sent. No rule can reject private samples or act on them. If that is what you want, add --ignore-rules, or the option ignore_rules in a program."},
   CONTENT_MISMATCH: {"sentence": "The bytes are not those that the ledger vouches for", "nextStep": "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed."},
   CONTENT_UNAVAILABLE: {"sentence": "No holder can deliver the private value or file now", "nextStep": "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", "waitingHelps": true},
   CONTENT_LOST: {"sentence": "No member of the consortium has the private value or file any more", "nextStep": "Ask whoever kept a copy to set or attach it again."},
@@ -754,6 +753,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   WRONG_CLASS: {"sentence": "The generated class cannot hold this", "nextStep": "Use the class of the twin's model, generate it again, or read through ledger.twins."},
   IMPORT_INCOMPLETE: {"sentence": "The import recorded only a part of the data", "nextStep": "Remove the cause, and run the same import again. It skips what is already recorded."},
   EXPORT_FAILED: {"sentence": "The export could not be written", "nextStep": "Remove the cause, and export again. No partial file was left."},
+  RULE_READS_SERIES: {"sentence": "A rule would not see the samples of a private series", "nextStep": "Nothing was sent. For a rule the series is missing: it neither rejects its samples nor acts on them, and a requirement that needs it rejects every update of its twin. If that is what you want, add --ignore-rules, or the option ignore_rules in a program."},
   APPROVAL_NOT_NEEDED: {"sentence": "No approval was asked for, because none is needed", "nextStep": "Nothing was sent. Do it without --ask, or name who is to approve it with --approver."},
   NO_LEDGER_NAMED: {"sentence": "The command does not say which ledger to use", "nextStep": "Add --profile with the profile file that your admin gave you, or --devnet with the folder of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To start a trial ledger: `twinledger devnet up --dir DEVNET`."},
   CONNECTION_LOST: {"sentence": "The node could not be reached, or the connection broke", "nextStep": "Check that the node runs and that its address is right, or name another node. Sending the same signed transaction again is always safe.", "waitingHelps": true},
