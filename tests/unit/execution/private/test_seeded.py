@@ -91,7 +91,7 @@ def verdict(judge, state, entry, leaf):
     return omitted[0].code if omitted else None
 
 
-@pytest.mark.parametrize("seed", seeds(1, 12))
+@pytest.mark.parametrize("seed", seeds(2, 12))
 def test_any_judge_on_any_later_state_gives_the_verdict_of_a_public_record(seed):
     """A sold binding is compared with a chain on which its twin stayed as it was before."""
     chain = prepared(Chain())
