@@ -4,7 +4,7 @@ Ids and paths are the file's own names. The import escapes them (``ledger.escape
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum, auto
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -377,3 +377,12 @@ def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> list[Recor
     """Returns the records of one row or entry, and then its fate."""
     records = [*records]
     return [*records, Tally(item, fate_of_row(records))]
+
+
+PRIVATE_COLUMNS: Final = ("time", "twin", "series", "private_value")
+"""The header of an export's table of private samples."""
+
+
+def as_private(record: Record) -> Record:
+    """Marks the samples of a table with `PRIVATE_COLUMNS`, so that no import makes them public."""
+    return replace(record, is_private=True) if isinstance(record, SampleRun) else record

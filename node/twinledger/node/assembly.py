@@ -48,6 +48,7 @@ from twinledger.node.ordering.reconfiguration import ConfigurationCheck, Reconfi
 from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.screening import Screening
 from twinledger.node.ordering.submission import Submission
+from twinledger.node.ordering.watchers import Watchers
 from twinledger.node.peers.dialling import Dialling
 from twinledger.node.peers.former_addresses import FormerAddresses
 from twinledger.node.peers.node_records import usable_certificates
@@ -56,7 +57,6 @@ from twinledger.node.peers.vote_signatures import NodeSignatures
 from twinledger.node.resources import Resources, opened_nodes, opening_term
 from twinledger.node.rounds import Rounds
 from twinledger.node.segments.keeping import Segments
-from twinledger.node.services.watchers import Watchers
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.fetching import SnapshotFetcher
 from twinledger.node.snapshots.taking import SnapshotTaker, SnapshotThreads

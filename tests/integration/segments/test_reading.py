@@ -10,7 +10,7 @@ from itertools import islice
 import pytest
 
 from tests.integration.segments.holding import READERS, Ward
-from tests.support.cli.user import User
+from tests.support.cli.user import User, until
 from twinledger.client import (
     Cursor,
     LedgerError,
@@ -165,7 +165,8 @@ def test_a_period_is_read_in_pages_and_a_dense_hour_in_pieces(ward, reader, monk
     ward.write(10)
     ward.seal(10)
     ward.answer()
-    ward.review("insurer")
+    store = ward.node("insurer").held.store
+    until(lambda: len([*store.names(ward.day)]) == 1, "the seal has replaced the segment")
     for hour, value in ((0.1, 1), (0.2, 2), (5, 3), (-30, 4)):
         ward.add((hour, value))
     ward.client.twins.correct(*ward.pulse, ward.at, 20, reason="slip")
@@ -336,7 +337,7 @@ def test_an_export_marks_private_samples_and_says_what_it_lacks(ward, ledger, re
         result = reader.export(tmp_path / form, format=form, **options)
         runs = [it for it in read(result.path, form) if isinstance(it, SampleRun)]
         assert {it.series: it.values for it in runs} == {"heat": [37], "pulse": [60, 61]}
-        assert {it.readers for it in runs} == {()}
+        assert all(it.is_private for it in runs)
         assert "others_samples" in [it.kind for it in result.left_out]
     result = ledger.client("port").export(tmp_path / "port.zip", **options)
     assert not result.samples

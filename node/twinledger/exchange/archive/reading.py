@@ -17,6 +17,7 @@ from twinledger.exchange.archive.earlier_models import ModelTimeline
 from twinledger.exchange.archive.manifest import Omission
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import (
+    PRIVATE_COLUMNS,
     RUN_SAMPLES_MAX,
     EarlierModels,
     Loss,
@@ -26,6 +27,7 @@ from twinledger.exchange.records import (
     Record,
     RelationshipEntry,
     TwinEntry,
+    as_private,
 )
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import json_form
@@ -81,8 +83,8 @@ def read_archive(path: Path, name: str) -> Iterator[Record]:
         yield from archive.entries(manifest.TWINS, _twin)
         yield from archive.entries(manifest.RELATIONSHIPS, _relationship)
         yield from archive.samples(manifest.SAMPLES, sample_rows.COLUMNS)
-        private = archive.samples(manifest.PRIVATE_SAMPLES, sample_rows.PRIVATE_COLUMNS)
-        yield from map(sample_rows.as_private, private)
+        private = archive.samples(manifest.PRIVATE_SAMPLES, PRIVATE_COLUMNS)
+        yield from map(as_private, private)
         yield from archive.earlier_models()
 
 

@@ -4,11 +4,11 @@ import csv
 import json
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import groupby
 from typing import Any, Final
 
-from twinledger.exchange.records import Position, Record, SampleRun
+from twinledger.exchange import records
+from twinledger.exchange.records import Position, SampleRun
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.inputs.dates import iso_times
 from twinledger.inputs.times import microseconds, read_iso
@@ -18,8 +18,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.ledger.untrusted import excerpt
 
+PRIVATE_COLUMNS: Final = records.PRIVATE_COLUMNS
 COLUMNS: Final = ("time", "twin", "series", "value")
-PRIVATE_COLUMNS: Final = (*COLUMNS[:-1], "private_value")
 _NUMBERS: Final = re.compile(r"[-+.0-9eE,]+")
 
 
@@ -127,8 +127,3 @@ def _values(cells: Sequence[str]) -> list[Any]:
         except LedgerError as error:
             raise ValueError(f"the value is not valid ({error.detail})") from None
     return [values[cell] for cell in cells]
-
-
-def as_private(record: Record) -> Record:
-    """Marks the samples of a table with `PRIVATE_COLUMNS`, so that no import makes them public."""
-    return replace(record, is_private=True) if isinstance(record, SampleRun) else record

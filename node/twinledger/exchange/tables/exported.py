@@ -9,10 +9,10 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS, as_private
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import (
+    PRIVATE_COLUMNS,
     Fate,
     Gaps,
     Item,
@@ -24,6 +24,7 @@ from twinledger.exchange.records import (
     SampleRun,
     Tally,
     TwinEntry,
+    as_private,
 )
 from twinledger.exchange.tables.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
 from twinledger.exchange.tables.headings.header import EXPORTED_COLUMNS, is_exported_register

@@ -7,10 +7,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
-from twinledger.exchange.records import Note, Record
+from twinledger.exchange.records import PRIVATE_COLUMNS, Note, Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.asking.untimed import ask_for_names, asking_for_names
 from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships

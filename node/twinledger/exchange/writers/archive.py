@@ -13,7 +13,7 @@ from twinledger.dtdl.writing import document_of
 from twinledger.exchange import packages
 from twinledger.exchange.archive import manifest, sample_rows
 from twinledger.exchange.archive.manifest import Omission, Source
-from twinledger.exchange.records import EarlierModels
+from twinledger.exchange.records import PRIVATE_COLUMNS, EarlierModels
 from twinledger.exchange.writers.writer import (
     ExportedRelationship,
     ExportedTwin,
@@ -98,7 +98,7 @@ class ArchiveWriter(Writer):
         """Adds a row for each sample."""
         member, columns = manifest.SAMPLES, sample_rows.COLUMNS
         if is_private:
-            member, columns = manifest.PRIVATE_SAMPLES, sample_rows.PRIVATE_COLUMNS
+            member, columns = manifest.PRIVATE_SAMPLES, PRIVATE_COLUMNS
             self.has_private_samples = True
         if member not in self._files:
             self._write(member, ",".join(columns) + "\n")

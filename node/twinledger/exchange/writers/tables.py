@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.archive.manifest import Omission, Source
-from twinledger.exchange.archive.sample_rows import COLUMNS, PRIVATE_COLUMNS, time_cells
+from twinledger.exchange.archive.sample_rows import COLUMNS, time_cells
+from twinledger.exchange.records import PRIVATE_COLUMNS
 from twinledger.exchange.writers.writer import (
     ExportedRelationship,
     ExportedTwin,

@@ -15,4 +15,5 @@ Read in the order that a transaction travels:
 
 Beside that path: `reads` (linearizable reads), `reconfiguration` (changes of the voters) and `bans`
 (leaders that this node no longer follows).
+`watchers` wakes the watches that a block concerns.
 """

@@ -5,7 +5,7 @@ authenticates or bounds a call itself: `calls` does that, as the handler's `@rpc
 Errors are raised as LedgerError.
 
 Read in this order: `ledger_service` with `outcomes` (submitting), `simulating`, and `proving`;
-`twin_service` with `updates` and `watchers`;
+`twin_service` with `updates`;
 `content_service`, `mirror_service`, `consortium_service`, `operator_service` and `health_service`;
 `approvals`; `peer_service` with `peer_proofs`; `holder_service`. `rendering` turns records into
 messages.

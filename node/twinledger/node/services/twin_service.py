@@ -19,8 +19,9 @@ from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import FIELDS, LISTS, Audience, page_size, rpc
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
-from twinledger.node.services import before_protocol_3, older_clients
+from twinledger.node.ordering.watchers import WATCHED_MAX, Watcher, Watchers
 from twinledger.node.segments.reading.excerpts import may_concern
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.rendering import (
     fleet_rule_message,
     permission_number,
@@ -31,7 +32,6 @@ from twinledger.node.services.rendering import (
     twin_message,
 )
 from twinledger.node.services.updates import Sendable, Updates
-from twinledger.node.services.watchers import WATCHED_MAX, Watcher, Watchers
 from twinledger.node.services.writer_rules import rules_for_writer
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
 from twinledger.queries.twin_rules import MOVES_MAX, twin_rules

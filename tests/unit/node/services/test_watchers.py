@@ -9,7 +9,7 @@ import pytest
 from tests.support.client.looped import looped
 from tests.support.ledger.refusals import refused
 from twinledger.ledger.errors import Code
-from twinledger.node.services.watchers import Watchers
+from twinledger.node.ordering.watchers import Watchers
 
 
 @pytest.mark.parametrize(

@@ -15,10 +15,10 @@ from tests.support.ledger.refusals import refused
 from tests.support.node_parts.reading import AUDITOR, new_readers
 from twinledger.ledger.errors import Code
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.watchers import Watchers
 from twinledger.node.services import updates
 from twinledger.node.services.twin_service import TwinService
 from twinledger.node.services.updates import Updates, stored_updates
-from twinledger.node.services.watchers import Watchers
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.v1 import twin_service_pb2 as pb
 

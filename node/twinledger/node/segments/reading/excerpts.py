@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
+from twinledger.node.ordering.watchers import WATCHED_MAX, Watcher
 from twinledger.node.segments.reading.source import ReadableFiles
-from twinledger.node.services.watchers import WATCHED_MAX, Watcher
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.judge import Judge
 from twinledger.segments.leaves import Leaf, Omission
