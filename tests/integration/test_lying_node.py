@@ -181,6 +181,8 @@ UNPROVEN: dict[str, str] = {
     "ContentService.ListHeld": "a list for a warning; the SDK says it is unproven",
     "SegmentService.StageSegment": "what a holder's node stored; statements confirm it later",
     "SegmentService.ListSegments": "the entries must lead to the digest in the day's record",
+    "SegmentService.ReadExcerpt": "checked against a proven root: segments/test_reading.py",
+    "SegmentService.FindLatest": "likewise; that no sample is later is the holder's word",
     "SegmentService.ReadSegment": "a mirror checks the file against its root",
     "SegmentService.ConfirmErasures": "the own node's time",
     "SegmentService.GetCollectionStatus": "signed statements: segments/test_holders.py",

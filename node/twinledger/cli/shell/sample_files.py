@@ -21,9 +21,9 @@ from typing import Final
 from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
-from twinledger.exchange.archive.sample_rows import PRIVATE_COLUMNS
 from twinledger.exchange.questions import questions_of
 from twinledger.exchange.records import (
+    PRIVATE_COLUMNS,
     Gaps,
     Loss,
     Note,

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final
 
-from twinledger.exchange import records
 from twinledger.exchange.records import Position, SampleRun
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.inputs.dates import iso_times
@@ -18,7 +17,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.ledger.untrusted import excerpt
 
-PRIVATE_COLUMNS: Final = records.PRIVATE_COLUMNS
 COLUMNS: Final = ("time", "twin", "series", "value")
 _NUMBERS: Final = re.compile(r"[-+.0-9eE,]+")
 

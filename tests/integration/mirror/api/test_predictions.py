@@ -10,7 +10,7 @@ from tests.support.mirror.rig import DAY_US, HOUR_US, Rig
 from twinledger.cli.root import root
 from twinledger.client import Code, Identity, LedgerWarning, ModelHash, Profile, Role
 from twinledger.client import operations as op
-from twinledger.client import predictions as sdk
+from twinledger.client.reading.series import recorded_samples
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.sending.sender import Sender
 from twinledger.predictions.form import POINTS_MAX
@@ -70,7 +70,7 @@ def test_an_input_leaves_out_samples_that_arrive_while_it_is_read(rig: Rig, monk
         await Sender(session).commit([op.record("p-busy", {"level": [(DAY_US + 1, 2.0)]})])
         return await read_samples(session, *arguments)
 
-    monkeypatch.setattr(sdk, "read_samples", overtaken)
+    monkeypatch.setattr(recorded_samples, "read_samples", overtaken)
     seen = rig.ledger.predictions.read("p-busy", "level")
     assert (seen.values, seen.input.height) == ([1.0], before.height)
 
