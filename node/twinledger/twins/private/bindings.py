@@ -23,7 +23,7 @@ PRIVATE_TWINS: Final[bytes] = b"private-twin/"
 TWIN_COUNT_KEY: Final[bytes] = b"private-twins"
 TWIN_NUMBERS: Final[bytes] = b"twin-number/"
 
-PRIVATE_SERIES_FORM: Final = MapForm(bindings=list, number=int, origin=dict, salt=bytes)
+PRIVATE_SERIES_FORM: Final[MapForm] = MapForm(bindings=list, number=int, origin=dict, salt=bytes)
 _TWIN_FORM: Final = MapForm(
     changed=int, collections=list, number=int, restricted=bool, salt=bytes, series=list
 )
