@@ -160,10 +160,15 @@ class Intake:
             self._note_flood(messages, time.monotonic() - keeping_up_at)
 
     async def confirm(self, session: Session) -> NoReturn:
-        """Records which acknowledgements have reached the broker, beside `run`."""
+        """Records which acknowledgements have reached the broker, beside `run`.
+
+        With MQTT 5 only an erasure needs that, to know which digests it may delete.
+        """
         deliveries = self._deliveries
         while True:
             await asyncio.sleep(_CONFIRM_SECONDS)
+            if self._settings.broker.version == "5" and not self._outbox.has_private_series:
+                continue
             count = self._acknowledged
             if deliveries.confirmed < min(count, deliveries.latest) and not session.is_full:
                 await session.round_trip()

@@ -136,8 +136,7 @@ class _Connector:
         self._subscriptions.begin(session)
         self._note_features(session)
         works: list[Coroutine[Any, Any, None]] = [self._subscriptions.run(session), self._steady()]
-        if self._settings.broker.version != "5":
-            works.append(self._intake.confirm(session))
+        works.append(self._intake.confirm(session))
         works += [self._publish(each, session) for each in self._publishers]
         intake = asyncio.create_task(self._intake.run(session))
         others = [asyncio.create_task(each) for each in works]

@@ -165,3 +165,9 @@ def test_a_private_mapping_gives_its_readers_and_no_problem_quotes_its_value() -
     asyncio.run(Intake(settings, outbox).store([Message("bare/t", b"0071", 1)]))
     assert [(each.readers, each.keep) for each in outbox.readings] == [(("all",), "1y")]
     assert "71" not in outbox.problems.report.call_args.args[1].message
+
+
+def test_an_erasure_may_delete_only_the_digests_of_confirmed_messages() -> None:
+    outbox: Any = stored(Message("bare/t", b"1", 1), Message("bare/t", b"2", 2))
+    asyncio.run(outbox.put([], marks={"mqtt/confirmed": 1}))
+    assert [*intake.confirmed_digests(outbox, ["mqtt/1", "mqtt/2", "mqtt/count"])] == ["mqtt/1"]
