@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.errors import Code
 
 ROOT = Path(__file__).resolve().parents[1]
 PROTO = ROOT / "proto"
@@ -52,6 +53,18 @@ def sources() -> list[Path]:
     return sorted(file for file in files if file.name not in BETWEEN_NODES)
 
 
+def next_step(code: Code) -> str:
+    """Returns a code's advice for these clients, which know protocol 2 and no second case."""
+    entry = CATALOGUE[code]
+    if code in (Code.PROTOCOL_UNKNOWN, Code.PROPERTY_IS_PRIVATE):
+        private = "For a private series, use REST or the Python SDK: this client has none."
+        return f"{private} In other cases: {entry.next_step}"
+    if case := entry.second_case:
+        _, words, advice = case
+        return f"{entry.next_step} But if it needs {words}: {advice}"
+    return entry.next_step
+
+
 def go_codes() -> str:
     """Returns the text of ``codes.go``."""
     constants, entries = [], []
@@ -59,7 +72,7 @@ def go_codes() -> str:
         words = (each if each in GO_INITIALISMS else each.title() for each in code.split("_"))
         name = "Err" + "".join(words)
         constants.append(f'\t// {name}: {entry.sentence}.\n\t{name} Code = "{code}"\n')
-        fields = (entry.sentence, entry.next_step, entry.waiting_helps)
+        fields = (entry.sentence, next_step(code), entry.waiting_helps)
         entries.append(f"\t{{{name}, {', '.join(map(json.dumps, fields))}}},\n")
     return (
         f"{HEAD}\npackage twinledger\n\n"
@@ -75,7 +88,7 @@ def typescript_codes() -> str:
     """Returns the text of ``codes.ts``."""
     entries = []
     for code, entry in CATALOGUE.items():
-        fields: dict[str, object] = {"sentence": entry.sentence, "nextStep": entry.next_step}
+        fields: dict[str, object] = {"sentence": entry.sentence, "nextStep": next_step(code)}
         if entry.waiting_helps:
             fields["waitingHelps"] = True
         if entry.special_case:

@@ -19,7 +19,8 @@ import (
 // member's node may see it. Any other node gets a plain value only after a node has said that its
 // path is not private. The question is a simulation that sets the paths to null, so it holds no
 // value. It goes to the own member's node, and only if that is down to the recipient itself.
-// A sample counts as a value for its series' name in both sections.
+// A sample counts as a value for its series' name in both sections. Its series may be private too,
+// even before it exists, so the question also records a zero there, at the time 1.
 
 // A twinPath is a twin's id, and a path that begins with its section.
 type twinPath struct{ twin, path string }
@@ -90,6 +91,7 @@ func sampledPaths(operation *pb.Operation) (paths []twinPath) {
 	hasValue := func(change *pb.SampleChange) bool { return change.GetNewValue() != nil }
 	for _, batch := range operation.GetRecord().GetBatches() {
 		add(operation.GetRecord().TwinId, batch.Series)
+		paths = append(paths, twinPath{operation.GetRecord().TwinId, "telemetry/" + batch.Series})
 	}
 	if m := operation.GetCorrectSamples(); slices.ContainsFunc(m.GetChanges(), hasValue) {
 		add(m.TwinId, m.Series)
@@ -290,8 +292,13 @@ func nullFor(p twinPath, depthMax int) []byte {
 	if count == 0 || !twinGrammar.isLegal(p.twin) {
 		return nil
 	}
+	if path = strings.Join(segments[:count], "/"); section == "telemetry" {
+		zero := &pb.Batch{Series: path, TimesUs: []int64{1}, Ints: []int64{0}}
+		record := &pb.Record{TwinId: p.twin, Batches: []*pb.Batch{zero}}
+		return Must(Marshal(&pb.Operation{Kind: &pb.Operation_Record{Record: record}}))
+	}
 	null := &pb.PropertyChange_Set{Set: Must(ToValue(nil))}
-	change := &pb.PropertyChange{Path: strings.Join(segments[:count], "/"), Change: null}
+	change := &pb.PropertyChange{Path: path, Change: null}
 	if section == "desired" {
 		change.Section = pb.Section_SECTION_DESIRED
 	}

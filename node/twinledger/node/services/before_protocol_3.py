@@ -46,11 +46,12 @@ _NEW_STATE: Final = (
 _NEW_EVENTS: Final = frozenset(
     [*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]  # they stand last
 )
+_ADVICE: Final = "upgrade this client if it is in Python, and else use REST"
 _KNOWN_CODES: Final = {
     Code.ALLOWANCE_USED: (Code.RATE_LIMITED, "its daily allowance is used"),
     Code.SERIES_IS_PRIVATE: (
         Code.PROPERTY_IS_PRIVATE,
-        "upgrade this client to write a private series",
+        f"a private series takes no public samples, whatever the options; {_ADVICE}",
     ),
 }
 
@@ -99,7 +100,8 @@ def check_series(visibility: Visibility[ChainReader], twin_id: str, series: str)
     """Refuses a private series, unless it is hidden from the caller."""
     is_private = visibility.state.get(private_series_key(twin_id, series)) is not None
     if is_private and visibility.reads_series(TwinId(twin_id), series):
-        raise refusal(f"{series} of {twin_id} is a private series", VERSION)
+        reason = f"{series} of {twin_id} is a private series, which needs protocol {VERSION}"
+        raise LedgerError(Code.PROTOCOL_UNKNOWN, f"{reason}. The node is fine: {_ADVICE}")
 
 
 def check_operation(operation: operation_pb2.Operation) -> None:

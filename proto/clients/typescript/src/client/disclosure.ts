@@ -59,7 +59,11 @@ export class PlainValues {
           else if (!erased.has(whole)) this.paths.add(whole);
         }
       } else if (kind.case === "record") {
-        for (const { series } of kind.value.batches) this.#addSeries(kind.value.twinId, series);
+        for (const { series } of kind.value.batches) {
+          this.#addSeries(kind.value.twinId, series);
+          // By its model's default, a series can be private before it exists.
+          this.paths.add(`${kind.value.twinId}/telemetry/${series}`);
+        }
       } else if (kind.case === "correctSamples" || kind.case === "recountSamples") {
         const { twinId, series, changes } = kind.value;
         if (changes.some(({ change }) => change.case === "newValue"))
@@ -260,11 +264,17 @@ export class Disclosure {
  * that is invalid or too deep may still lie below a private one, so it is cut short.
  */
 function questionFor(path: string, depthMax: number): { path: string; operation: Uint8Array }[] {
-  const valid = /^([A-Za-z0-9][\w.:-]{0,127})\/(reported|desired)((?:\/[\w.-]{1,64}(?=\/|$))+)/;
+  const valid =
+    /^([A-Za-z0-9][\w.:-]{0,127})\/(reported|desired|telemetry)((?:\/[\w.-]{1,64}(?=\/|$))+)/;
   const [, twinId, section, segments] = valid.exec(path) ?? [];
   if (!segments) return [];
+  const name = segments.slice(1).split("/", depthMax).join("/");
+  if (section === "telemetry") {
+    const value = { twinId, batches: [{ series: name, timesUs: [1n], ints: [0n] }] };
+    return [{ path, operation: encode({ kind: { case: "record", value } }) }];
+  }
   const change = {
-    path: segments.slice(1).split("/", depthMax).join("/"),
+    path: name,
     section: section === "desired" ? Section.DESIRED : Section.REPORTED,
     change: { case: "set", value: { kind: { case: "nullValue", value: true } } },
   } as const;

@@ -1,0 +1,56 @@
+"""The Go and TypeScript clients neither misread a private series nor publish a sample of it."""
+
+import asyncio
+
+import pytest
+
+from tests.integration.clients.site import ForeignNode, Site, fails, messages
+from tests.support.clients.drivers import Client, ClientError, Driver
+from tests.support.nodes.lying_node import trusting
+from twinledger.client import SyncLedger, Timestamp, connect
+from twinledger.client import operations as op
+from twinledger.devnet.upgrading import vote_for_newest
+
+pytestmark = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
+SAMPLES = {"pulse": [[Timestamp(1_735_732_800_000_000), "a secret"]]}
+READERS = ["member:utility"]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _protocol_3(site: Site) -> None:
+    async def upgrade() -> None:
+        async with connect(profile=site.profile, identity=site.admin) as ledger:
+            await vote_for_newest([ledger], 3)
+
+    asyncio.run(upgrade())
+
+
+def test_a_read_is_refused_with_the_advice_to_use_rest(client: Client, ledger: SyncLedger, twin):
+    ledger.submit(op.create_twin(twin), op.bind_series(twin, ["pulse"], READERS))
+    client.call("update", twin=twin, set={"note": "a read after this write sees the series"})
+    for call, argument in (("get", "twin"), ("history", "twin"), ("list", "prefix")):
+        with fails("PROTOCOL_UNKNOWN") as caught:
+            client.call(call, **{argument: twin})
+        assert "use REST" in str(caught.value), call
+
+
+@pytest.mark.parametrize("by_default", [False, True])
+def test_a_sample_reaches_no_block_and_no_node_of_another_member(
+    site: Site, driver: Driver, client: Client, ledger: SyncLedger, twin: str, by_default: bool
+):
+    ledger.twins.create(twin, model=twin)
+    bind = op.bind_series(twin, ["pulse"], READERS)
+    height = ledger.submit(op.set_private_model(twin, READERS) if by_default else bind).height
+    for public in (False, True):
+        with pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"):
+            client.call("record", twin=twin, samples=SAMPLES, public=public)
+    samples = {"pulse": [(1_735_732_800_000_000, "a secret")]}
+    behind_a_fault = messages(op.update_twin("nobody", set={"a": 1}), op.record(twin, samples))
+    with (
+        ForeignNode(site) as proxy,
+        site.connect(driver, profile=trusting(proxy)) as other,
+        pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"),
+    ):
+        other.call("submit", operations=behind_a_fault)
+    assert ledger.linearize() == height
+    assert b"a secret" not in proxy.received
