@@ -942,7 +942,10 @@ def totals_of(claim):
     for record in numeric:
         total += record[5]
     return [
-        f"totals of {keys[0]['series']} from {keys[0]['period']} through {keys[-1]['period']}",
+        (
+            f"totals of {keys[0]['series']} from {keys[0]['period']} through {keys[-1]['period']}"
+            " apart from any private samples"
+        ),
         f"count {sum(record[1] for record in records)}",
         f"min {min((record[3] for record in numeric), default=None)}",
         f"max {max((record[4] for record in numeric), default=None)}",

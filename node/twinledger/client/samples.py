@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import compress, count, groupby, pairwise
 from operator import gt
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeAlias
+from typing import Annotated, Any, ClassVar, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
@@ -20,12 +20,10 @@ from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.limits import HOUR_US
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import telemetry_pb2
-
-if TYPE_CHECKING:
-    from twinledger.proofs.series.gaps import Gap
 
 Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
 """The samples of a series: pairs of a time and a value, or `Samples`."""

@@ -323,7 +323,7 @@ class SeriesState:
 
 
 @frozen
-class Refusal:
+class RefusedLeaf:
     """The maker's word that a leaf does not count. The key 0 stands for all that is cut off."""
 
     key: int
@@ -336,7 +336,7 @@ class SegmentProof:
 
     details: bytes
     excerpt: tuple[bytes, ...]
-    refused: tuple[Refusal, ...] = ()
+    refused: tuple[RefusedLeaf, ...] = ()
 
 
 @frozen

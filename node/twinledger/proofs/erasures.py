@@ -17,6 +17,7 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.result import CheckedClaim, Proven
@@ -33,6 +34,7 @@ FIRST_LINE: Final = b"twinledger-erasure/v1\n"
 _NAMED_MAX: Final = 6
 _LIMITS: Final = (
     "That no copy exists: each confirmation is only a company's word.",
+    "Anything about what was recorded, erased or unshared after that block.",
     "Anything about backups, exports, or what people and programs have read.",
     "Anything about the twin's other data. Public values and samples cannot be erased.",
     "If a series was for all companies: that those who have since left destroyed theirs.",
@@ -144,7 +146,7 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
         records.claim.statements,
         _LIMITS,
         records.claim.facts | {"erasure": facts},
-        summary=tuple(_sentences(twin.id, duties, confirmed)),
+        summary=tuple(_sentences(twin.id, records.claim.header, duties, confirmed)),
     )
     return replace(records, claim=checked)
 
@@ -192,11 +194,15 @@ def _confirmation(
 
 
 def _sentences(
-    twin_id: str, duties: list[Duty], confirmed: dict[Duty, Statement | CollectionStatement]
+    twin_id: str,
+    header: BlockHeader,
+    duties: list[Duty],
+    confirmed: dict[Duty, Statement | CollectionStatement],
 ) -> Iterator[str]:
     yield (
         f"Every company that had to destroy private data of twin {name(twin_id)} at"
-        f" {_paths(confirmed)} has confirmed that it did."
+        f" {_paths(confirmed)} as of {moment(header.time_us)} (block {header.height}) has confirmed"
+        " that it did."
     )
     held = {(each.member, each.path) for each in duties if each.holds}
     groups = defaultdict[tuple[str, str], list[Duty]](list)

@@ -164,7 +164,8 @@ class ProofVisibility:
             if not receipt.committed:
                 continue
             seen = list(self._sees_others(raw, receipt))
-            approved = [any(it.kind is EventKind.SEGMENT_COMMITTED for it in receipt.events)]
+            # Commitments hide their samples. Any operation beside them needs a reason of its own.
+            approved = [{it.kind for it in receipt.events} == {EventKind.SEGMENT_COMMITTED}]
             for update in by_index.get(index, ()):
                 if update.effect_id:
                     judged[update.effect_id] = self._sees(update)

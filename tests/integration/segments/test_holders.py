@@ -253,6 +253,7 @@ def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offlin
     text = " ".join(verify_erasure(proof.raw, chain_id).overview)
     assert "also in its 1 mirror" in text
     assert "STILL HELD" in text
+    assert f"(block {proof.proven.claim.header.height}) has confirmed" in text
     bundles, signed = decode_erasure(proof.raw)
     about = "insurer", status.collection
     forged = HolderStatement(body=signed[about].body, signature=early.signed.signature)

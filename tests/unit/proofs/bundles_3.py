@@ -14,7 +14,7 @@ from tests.support.proofs.files import ProofFile
 from tests.support.proofs.holder import DAY, Holder, at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US
-from twinledger.proofs.claims import BlockState, CaseClaim, Refusal
+from twinledger.proofs.claims import BlockState, CaseClaim, RefusedLeaf
 from twinledger.proofs.verify import verify
 from twinledger.segments import tree
 from twinledger.segments.leaves import Leaf
@@ -122,7 +122,7 @@ def _forged(it: Holder) -> Iterator[tuple[str, object]]:
         yield f"{name} hidden", with_day(excerpt=tuple(items))
     for name, fields in {
         "an unsealed summary": {"excerpt": (*it.files[entry.root].excerpt(keys, lambda _: False),)},
-        "an invented refusal": {"refused": (Refusal(it.slot() + 2, "BAD_SEGMENT"),)},
+        "an invented refusal": {"refused": (RefusedLeaf(it.slot() + 2, "BAD_SEGMENT"),)},
         "another root": {"excerpt": (tree.CUT + bytes(48),)},
     }.items():
         yield name, with_day(segments=(*earlier, replace(last, **fields)))

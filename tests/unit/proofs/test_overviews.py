@@ -71,8 +71,8 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
             " pack-7, stating that this was observed on 1 March 2026 at 00:00:00 UTC."
         ),
         (
-            "The values written last: the latest sample of wear = 1.0, the latest sample of heat ="
-            " 70.0, the latest sample of load = 5.0, a = 39 and 6 more."
+            "The values written last: the latest public sample of wear = 1.0, the latest public"
+            " sample of heat = 70.0, the latest public sample of load = 5.0, a = 39 and 6 more."
         ),
         "This is an overview. The statement in full has 109 sentences.",
     )

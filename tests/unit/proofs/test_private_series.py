@@ -11,7 +11,7 @@ import pytest
 from tests.support.cli.commands import invoke
 from tests.support.execution.chain import MAKER
 from tests.support.execution.protocol_2 import admitted
-from tests.support.execution.protocol_3 import THEM
+from tests.support.execution.protocol_3 import THEM, US
 from tests.support.lengths import by_length, seeds
 from tests.support.proofs.files import FORMATS, ProofFile
 from tests.support.proofs.holder import Holder, at, tampered
@@ -24,6 +24,8 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.proofs.verify import verify
+from twinledger.proofs.visibility import BlockContent
+from twinledger.queries.updates import updates_of
 from twinledger.segments import tree
 from twinledger.segments.leaves import Leaf
 
@@ -178,7 +180,11 @@ def test_only_a_reader_gets_a_proof_and_nobody_one_of_the_public_part():
         with pytest.raises(LedgerError, match="SERIES_IS_PRIVATE"):
             ask()
     totals.public_part = True
-    assert "further, private samples" in str(it.proven(it.permitted().state(totals)).not_proven)
+    claim, words = it.permitted().state(totals), "apart from any private samples"
+    assert f"{words}, the ledger had recorded exactly 0 samples" in it.proven(claim).overview[0]
+    assert words in REFERENCE.about(it.file("", claim).raw)
+    claim = it.builder().property_claim("pump", b"telemetry/flow", None)
+    assert "1 public sample of" in it.proven(claim).overview[0]
 
 
 def test_whatever_is_tampered_with_is_refused_or_says_the_same_or_has_a_gap():
@@ -253,3 +259,21 @@ def test_a_sealed_day_of_one_of_10_000_series_leaves_a_month_under_100_kb():
     none, one = (len(it.file("", it.claim("totals", h)).raw) for h in ((24, 48), (0, 24)))
     longer_state_path = 20 * 32
     assert none + 31 * (one - none + longer_state_path) < 100_000
+
+
+def test_a_commitment_is_proven_to_a_stranger_only_if_nothing_stands_beside_it():
+    it = two_days()
+    guest = admitted(it, "maker/guest", Role.DEVICE).identity
+    name, [entry, *_] = next(iter(it.segments.items()))
+    fields = {"root": entry.root, "file": bytes(32), "hours": entry.hours}
+    for beside in (
+        [],
+        [op.update_twin("pump", set={"a": 1})],
+        [op.set_private_model("Bed", [US])],
+        [op.bind_series("pump", ["other"], [US])],
+    ):
+        it.do(op.commit_segment(*name, **fields, as_of=it.size - 1), *beside)
+        parts = it.newest.transactions, it.newest.receipts
+        block = BlockContent(*parts, updates_of(it.newest.header, *parts))
+        visibility = replace(it.permitted(guest).visibility, block_at={0: block}.get)
+        assert visibility.shows_transaction(0, 0) == (not beside), beside

@@ -121,8 +121,8 @@ def test_a_period_with_samples_cannot_pass_for_an_empty_one():
 def test_a_series_is_proven_like_a_property():
     builder, chain_id = world().builder(), world().genesis.chain_id
     for series, words in (
-        ("flow", "100 samples of pump's flow (the latest: "),
-        ("x", "no samples"),
+        ("flow", "100 public samples of pump's flow (the latest: "),
+        ("x", "no public samples"),
     ):
         claim = builder.property_claim(TwinId("pump"), f"telemetry/{series}".encode())
         assert verdicts(claim) == {"PROVEN"}

@@ -23,6 +23,7 @@ from twinledger.ledger.names import (
     TwinId,
 )
 from twinledger.ledger.transaction import TransactionId
+from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
@@ -30,9 +31,6 @@ from twinledger.twins.records import Action, Origin, Property, Relationship, Ser
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, telemetry_pb2, twin_service_pb2
-
-if TYPE_CHECKING:
-    from twinledger.proofs.series.gaps import Gap
 
 Item = TypeVar("Item")
 

@@ -18,7 +18,7 @@ from twinledger.proofs.building.reads import parts_claim
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
     DayProof,
-    Refusal,
+    RefusedLeaf,
     SegmentProof,
     SeriesClaim,
     SeriesState,
@@ -232,9 +232,9 @@ class SeriesDraft:
         excerpt = tree.Excerpt(entry.root, proof.excerpt)
         judge = self._judges.setdefault(collection, Judge(collection))
         counted, omitted = judge.leaves(self._newest, day, entry, excerpt.leaves.values())
-        refused = [Refusal(it.first_key, it.code) for it in omitted if it.code in MAKERS_CODES]
+        refused = [RefusedLeaf(it.first_key, it.code) for it in omitted if it.code in MAKERS_CODES]
         if excerpt.hiding(keys) and self.source.is_original(collection, day, entry):
-            refused.insert(0, Refusal(MISSING_KEY, Code.BAD_SEGMENT.value))
+            refused.insert(0, RefusedLeaf(MISSING_KEY, Code.BAD_SEGMENT.value))
         return replace(proof, refused=tuple(refused)), [each.key for each in counted]
 
     def _with_seals(self, scope: Scope, opened: list[_Opened]) -> Iterator[DayProof]:

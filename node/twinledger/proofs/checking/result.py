@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import Certificate, WitnessSet, member_of
@@ -12,16 +12,14 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
+from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.wording.phrases import moment, name, plural
 
 if TYPE_CHECKING:
-    from twinledger.proofs.series.result import ProvenSeries
     from twinledger.proofs.wording import overviews, summaries
 else:
     overviews = deferred("twinledger.proofs.wording.overviews")
     summaries = deferred("twinledger.proofs.wording.summaries")
-
-_ONLY_PUBLIC: Final = "That there are no further, private samples: those need a proof of their own."
 
 
 @frozen
@@ -152,23 +150,11 @@ class Proven:
         who = "other companies" if "approval" in self.claim.facts else "the companies"
         return (
             *self.claim.not_proven,
-            *[_ONLY_PUBLIC] * self._counts_public_samples,
             f"That {who} approve of it: their servers sign automatically what is recorded.",
             "That this is still the newest: values, and the list of companies, may have changed.",
             "That the times are exact: they are in UTC, by the clocks of the companies' servers.",
             f"Anything at all, if {self._conspiracy} or more of the companies signed falsely.",
         )
-
-    @property
-    def _counts_public_samples(self) -> bool:
-        """Whether it has figures of a series, and cannot show that the series is not private."""
-        facts = self.claim.facts
-        if self.kind in ("parts", "case"):
-            twins = [twin for each in facts.get("states", [facts]) for twin in each["twins"]]
-            return any(each.get("series") for each in (facts, *twins))
-        if self.kind == "property":
-            return bool(facts["key"].startswith("telemetry/"))
-        return self.kind == "silence" or (self.kind == "state" and "totals" in facts)
 
     @property
     def _epoch(self) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import member_of
 from twinledger.proofs.claims import DayProof, SegmentProof
-from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.proofs.series.gaps import Gap, GapKind, omission_gap
 from twinledger.proofs.series.result import SealWord
 from twinledger.proofs.series.scope import DayScope, Scope, Span
 from twinledger.segments.judge import check_form
@@ -158,7 +158,7 @@ class DayContent:
             self._lack(GapKind.MISSING, keys)
         for omission in [Omission.read(it) for key in lists for it in notes_at(excerpt, key)]:
             if omission.concerns(span.slot, hours):
-                self.gaps.append(Gap.of_omission(omission, self.day, hours))
+                self.gaps.append(omission_gap(omission, self.day, hours))
         if self._scope.sums_up_day(self.day) and whole in excerpt.figures:
             require(len(notes := notes_at(excerpt, whole)) == 1, "a sealed day is malformed")
             self.figures[whole] = Figures.read(notes[0])

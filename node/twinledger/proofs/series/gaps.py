@@ -71,13 +71,6 @@ class Gap:
         first, day_us = (hours & -hours).bit_length() - 1, day * DAY_US
         return cls(kind, day_us + first * HOUR_US, day_us + hours.bit_length() * HOUR_US, author)
 
-    @classmethod
-    def of_omission(cls, omission: Omission, day: int, hours: int) -> Gap:
-        """Returns the gap of an omission that concerns some of these hours of a day."""
-        gap = cls.of_hours(GapKind.MISSING, day, omission.hours & hours, omission.author)
-        is_missing = omission.code == Code.CONTENT_UNAVAILABLE.value
-        return gap if is_missing else replace(gap, kind=GapKind.REFUSED, code=omission.code)
-
     @property
     def sentence(self) -> str:
         """What is lacking, in plain words."""
@@ -95,6 +88,13 @@ class Gap:
     def to_json(self) -> object:
         """Returns its JSON form, which also has the sentence."""
         return record_to_json(self, sentence=self.sentence)
+
+
+def omission_gap(omission: Omission, day: int, hours: int) -> Gap:
+    """Returns the gap of an omission that concerns some of these hours of a day."""
+    gap = Gap.of_hours(GapKind.MISSING, day, omission.hours & hours, omission.author)
+    is_missing = omission.code == Code.CONTENT_UNAVAILABLE.value
+    return gap if is_missing else replace(gap, kind=GapKind.REFUSED, code=omission.code)
 
 
 def merged(gaps: Iterable[Gap]) -> tuple[Gap, ...]:

@@ -20,7 +20,16 @@ from twinledger.proofs.wording.links import (
     twin_phrase,
 )
 from twinledger.proofs.wording.operations import property_phrase
-from twinledger.proofs.wording.phrases import moment, name, names, plural, rounded, some, value
+from twinledger.proofs.wording.phrases import (
+    ONLY_PUBLIC,
+    moment,
+    name,
+    names,
+    plural,
+    rounded,
+    some,
+    value,
+)
 from twinledger.proofs.wording.series import main_sentence, series_sentences, source_sentences
 from twinledger.proofs.wording.totals import corrected, figures_phrase
 from twinledger.twins import state_kinds
@@ -71,7 +80,7 @@ def case_statements(facts: Facts) -> Iterator[str]:
     for totals in facts["series"]:
         unit = f" The model's unit is {totals['unit']}." if totals["unit"] else ""
         figures = f"{figures_phrase(totals)}.{unit} {corrected(totals)}"
-        yield f"On {_when(facts['states'][-1])} the ledger had {figures}"
+        yield f"On {_when(facts['states'][-1])}, {ONLY_PUBLIC}, the ledger had {figures}"
     for each in facts.get("private_series", ()):
         yield from series_sentences(each)
     for state in facts["states"]:
@@ -206,7 +215,7 @@ def _series_in_brief(totals: Facts) -> str:
         unit = f" (in {totals['unit']})" if totals["unit"] else ""
         figures = f": {part}{extremes}, mean about {_mean(totals['mean'])}{unit}"
     series = f"{samples} {name(totals['series'])}"
-    return f"The ledger had exactly {series} {period}{figures}. {corrected(totals)}"
+    return f"The ledger had, {ONLY_PUBLIC}, exactly {series} {period}{figures}. {corrected(totals)}"
 
 
 def _mean(number: float) -> str:

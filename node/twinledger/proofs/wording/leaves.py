@@ -85,13 +85,13 @@ def _no_link(twin_id: str, key: str) -> str:
 
 
 def _series(twin_id: str, leaf: dict[str, Any]) -> str:
-    samples = plural(leaf["count"], "sample")
+    samples = plural(leaf["count"], "public sample")
     latest = f"{value(value_from_json(leaf['value']))} on {moment(leaf['latest_us'])}"
     return f"{samples} of {name(twin_id)}'s {name(leaf['name'])} (the latest: {latest})"
 
 
 def _no_series(twin_id: str, key: str) -> str:
-    return f"no samples of {name(twin_id)}'s {name(key.partition('/')[2])}"
+    return f"no public samples of {name(twin_id)}'s {name(key.partition('/')[2])}"
 
 
 def _command(twin_id: str, leaf: dict[str, Any]) -> str:

@@ -343,7 +343,7 @@ def _value_phrases(twin: dict[str, Any]) -> list[tuple[str, int]]:
     labelled = [(name(each["path"]), each) for each in reported]
     private = {each["name"] for each in twin.get("private_series", ())}
     public = [each for each in twin["series"] if each["name"] not in private]
-    labelled += [(f"the latest sample of {name(each['name'])}", each) for each in public]
+    labelled += [(f"the latest public sample of {name(each['name'])}", each) for each in public]
     return [
         (f"{label} = {value(value_from_json(it['value']))}", it["origin"]["height"])
         for label, it in labelled

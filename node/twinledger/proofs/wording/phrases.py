@@ -26,6 +26,8 @@ _MONTHS: Final = (
     *("January", "February", "March", "April", "May", "June"),
     *("July", "August", "September", "October", "November", "December"),
 )
+ONLY_PUBLIC: Final = "apart from any private samples"
+"""Goes with all public figures: no proof of them shows whether their series has turned private."""
 
 
 def name(text: str) -> str:

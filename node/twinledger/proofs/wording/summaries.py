@@ -19,6 +19,7 @@ from twinledger.proofs.wording.case import case_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import (
+    ONLY_PUBLIC,
     day,
     listing,
     moment,
@@ -250,7 +251,7 @@ def _silence(claim: claims.SilenceClaim, header: BlockHeader, _: Facts) -> Itera
     first = BlockHeader.decode(claim.first.block.header)
     yield (
         f"After {_when(first)}, up to and including {_when(header)}, the ledger recorded no change"
-        f" to the twin {name(claim.id)}."
+        f" to the twin {name(claim.id)}, {ONLY_PUBLIC}."
     )
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import value_from_json
 from twinledger.proofs.wording.phrases import (
+    ONLY_PUBLIC,
     for_reason,
     moment,
     name,
@@ -22,7 +23,8 @@ def totals_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator[str
     """Yields the sentences of a proof of totals: the figures, a checked file, the corrections."""
     totals = facts["totals"]
     when = f"{moment(header.time_us)} (block {header.height})"
-    yield f"On {when} the ledger had recorded {figures_phrase(totals)}. {corrected(totals)}"
+    figures = f"{figures_phrase(totals)}. {corrected(totals)}"
+    yield f"On {when}, {ONLY_PUBLIC}, the ledger had recorded {figures}"
     yield from file_sentences(facts)
     yield from correction_sentences(totals)
 
@@ -30,10 +32,11 @@ def totals_sentences(header: BlockHeader, facts: dict[str, Any]) -> Iterator[str
 def file_sentences(facts: dict[str, Any]) -> Iterator[str]:
     """Yields the sentences on a file of samples, if one was checked."""
     which = "recorded samples" if facts.get("complete", True) else "samples that this proof counts"
+    dates = "these dates" if "complete" in facts else f"these dates, {ONLY_PUBLIC},"
     if file := facts.get("samples"):
         outside = plural(file["outside"], "sample")
         yield (
-            f"For these dates the file {name(file['name'])} holds exactly the {which}."
+            f"For {dates} the file {name(file['name'])} holds exactly the {which}."
             + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
         )
         yield from file.get("remarks", ())

@@ -15,7 +15,17 @@ import { moment, rounded } from "./formats.js";
 import { byKind, present } from "./leaves.js";
 import { linkSentence, linksAtAGlance, quantity, relatedSentences, twinPhrase } from "./links.js";
 import { unitText } from "./models.js";
-import { name, names, partPhrase, plural, propertyPhrase, some, value, when } from "./phrases.js";
+import {
+  name,
+  names,
+  ONLY_PUBLIC,
+  partPhrase,
+  plural,
+  propertyPhrase,
+  some,
+  value,
+  when,
+} from "./phrases.js";
 import { mainSentence, seriesSentences, sourceSentences } from "./series.js";
 import { corrected, figuresPhrase } from "./totals.js";
 
@@ -190,7 +200,7 @@ function seriesInBrief(series: CaseSeries): string {
     const unit = series.unit && ` (in ${unitText(series.unit)})`;
     figures = `: ${part}lowest ${value(min)}, highest ${value(max)}, mean about ${mean(sum / Number(numbers))}${unit}`;
   }
-  return `The ledger had exactly ${samples} dated between ${moment(fromUs)} and ${moment(toUs)}${figures}. ${corrected(series)}`;
+  return `The ledger had, ${ONLY_PUBLIC}, exactly ${samples} dated between ${moment(fromUs)} and ${moment(toUs)}${figures}. ${corrected(series)}`;
 }
 
 function mean(number: number): string {
@@ -201,7 +211,7 @@ function mean(number: number): string {
 
 function seriesSentence(series: CaseSeries, { states }: CheckedCase): string {
   const unit = series.unit && ` The model's unit is ${unitText(series.unit)}.`;
-  return `On ${when(last(states).header)} the ledger had ${figuresPhrase(series)}.${unit} ${corrected(series)}`;
+  return `On ${when(last(states).header)}, ${ONLY_PUBLIC}, the ledger had ${figuresPhrase(series)}.${unit} ${corrected(series)}`;
 }
 
 /** Returns the last item of a list that the check has found not to be empty. */

@@ -84,7 +84,7 @@ export function present(twinId: string, leaf: Leaf): string {
       return `a ${linkPhrase(twinId, leaf.name, leaf.target)}${properties}`;
     }
     case "series": {
-      const samples = `${plural(leaf.count, "sample")} of ${partPhrase(twinId, leaf.name)}`;
+      const samples = `${plural(leaf.count, "public sample")} of ${partPhrase(twinId, leaf.name)}`;
       return `${samples} (the latest: ${value(leaf.value)} on ${moment(leaf.latestUs)})`;
     }
     case "command":
@@ -123,7 +123,7 @@ export function absent(twinId: string, key: string): string {
     case "relationship":
       return `no ${linkPhrase(twinId, ...partition(rest, "/"))}`;
     case "telemetry":
-      return `no samples of ${partPhrase(twinId, rest)}`;
+      return `no public samples of ${partPhrase(twinId, rest)}`;
     case "command": {
       const [command, number] = partition(rest, "/#");
       const request = requestPhrase(twinId, command, BigInt(number));

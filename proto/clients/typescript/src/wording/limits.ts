@@ -2,7 +2,6 @@
 
 import type {
   CheckedClaim,
-  CheckedParts,
   CheckedProperty,
   CheckedState,
   CheckedTransaction,
@@ -41,9 +40,6 @@ const OF_TOTALS = [
 export function* limits(file: VerifiedFile): Generator<string> {
   if (file.kind === "bundle") yield* ofClaim(file.proven.claim, file.checkedFile !== undefined);
   else yield* file.kind === "trace" ? OF_TRACES : OF_APPROVALS;
-  if (countsPublicSamples(file.proven.claim)) {
-    yield "That there are no further, private samples: those need a proof of their own.";
-  }
   const who = file.kind === "approval" ? "other companies" : "the companies";
   yield `That ${who} approve of it: their servers sign automatically what is recorded.`;
   yield "That this is still the newest: values, and the list of companies, may have changed.";
@@ -144,14 +140,4 @@ function* ofSeries(claim: CheckedSeries): Generator<string> {
   }
   if (claim.seals.length || claim.publicCount) yield AUTHORS;
   yield* [TRUTH, ...OF_TOTALS];
-}
-
-/** Returns whether it has figures of a series, and cannot show that the series is not private. */
-function countsPublicSamples(claim: CheckedClaim): boolean {
-  const hasSeries = ({ twins }: Pick<CheckedParts, "twins">) =>
-    twins.some(({ leaves }) => leaves.some(({ kind }) => kind === "series"));
-  if (claim.kind === "parts") return hasSeries(claim);
-  if (claim.kind === "case") return claim.series.length > 0 || claim.states.some(hasSeries);
-  if (claim.kind === "property") return claim.key.startsWith("telemetry/");
-  return claim.kind === "silence" || (claim.kind === "state" && claim.totals !== null);
 }

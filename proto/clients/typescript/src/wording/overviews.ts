@@ -353,7 +353,7 @@ function valuePhrases(leaves: readonly Leaf[]): string[] {
   const nowPrivate = new Set(leaves.map((leaf) => leaf.kind === "private series" && leaf.name));
   return leaves.flatMap((leaf) => {
     if (leaf.kind === "series" && !nowPrivate.has(leaf.name))
-      return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
+      return [`the latest public sample of ${name(leaf.name)} = ${value(leaf.value)}`];
     const isReported = leaf.kind === "property" && leaf.section === "reported";
     return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];
   });

@@ -185,3 +185,6 @@ export function seriesReaders(readers: readonly string[]): string {
     listing(readers.map((it) => (it === "all" ? "every company" : subjectPhrase(it)))) || "nobody"
   );
 }
+
+/** Goes with all public figures: no proof of them shows whether their series has turned private. */
+export const ONLY_PUBLIC = "apart from any private samples";

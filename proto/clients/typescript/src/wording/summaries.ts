@@ -31,7 +31,7 @@ import { moment } from "./formats.js";
 import { absent, byKind, countLeaves, originSentence, present } from "./leaves.js";
 import { modelSentences } from "./models.js";
 import { done } from "./operations.js";
-import { grouping, name, names, plural, value, when } from "./phrases.js";
+import { grouping, name, names, ONLY_PUBLIC, plural, value, when } from "./phrases.js";
 import { falseSealSentences, seriesSentences } from "./series.js";
 import { totalsSentences } from "./totals.js";
 import { outcomeSentences } from "./transactions.js";
@@ -68,7 +68,9 @@ function claimSentences(claim: CheckedClaim, checkedFile: CheckedFile): Iterable
       return history(claim);
     case "silence": {
       const period = `After ${when(claim.firstHeader)}, up to and including ${time}`;
-      return [`${period}, the ledger recorded no change to the twin ${name(claim.twin.id)}.`];
+      return [
+        `${period}, the ledger recorded no change to the twin ${name(claim.twin.id)}, ${ONLY_PUBLIC}.`,
+      ];
     }
     case "transaction":
       return outcomeSentences(claim.header, claim);

@@ -2,10 +2,10 @@
 
 import type { BlockHeader, Correction, ProvenTotals, Totals } from "../verify/result.js";
 import { grouped, moment, rounded } from "./formats.js";
-import { forReason, names, partPhrase, plural, value, when } from "./phrases.js";
+import { forReason, names, ONLY_PUBLIC, partPhrase, plural, value, when } from "./phrases.js";
 
 export function* totalsSentences(totals: ProvenTotals, header: BlockHeader): Generator<string> {
-  yield `On ${when(header)} the ledger had recorded ${figuresPhrase(totals)}. ${corrected(totals)}`;
+  yield `On ${when(header)}, ${ONLY_PUBLIC}, the ledger had recorded ${figuresPhrase(totals)}. ${corrected(totals)}`;
   yield* correctionSentences(totals);
 }
 

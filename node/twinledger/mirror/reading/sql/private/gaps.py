@@ -14,7 +14,7 @@ from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import in_calendar
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import Gap, GapKind, merged
+from twinledger.proofs.series.gaps import Gap, GapKind, merged, omission_gap
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import find_collection, first_kept_day
 from twinledger.twins.private.keys import ALL_HOURS, slot_of
@@ -73,7 +73,7 @@ def _in_lake(
     view: View, collection: str, slots: list[int], period: Period
 ) -> Iterator[tuple[Gap, list[int]]]:
     ranges = {
-        (Gap.of_omission(it, day, ALL_HOURS), slot_of(it.first_key), it.last_key)
+        (omission_gap(it, day, ALL_HOURS), slot_of(it.first_key), it.last_key)
         for day, it in view.lake.omissions(collection, slots, *period)
     }
     for gap, first, last in ranges:
@@ -90,7 +90,7 @@ def omitted(view: View, series: Collection[Bound]) -> Iterator[tuple[Bound, Orig
             slot, collection = each.slot(position), each.bindings[position].collection
             for day, it in view.lake.omissions(collection, [slot]):
                 origin = view.lake.origin(slot, day * DAY_US, it.segment)
-                yield each, origin, Gap.of_omission(it, day, ALL_HOURS)
+                yield each, origin, omission_gap(it, day, ALL_HOURS)
 
 
 def _within(gap: Gap, period: Period) -> Gap | None:
