@@ -27,8 +27,8 @@ _SWEEP_SECONDS: Final = 30.0
 _COURIERS_MAX: Final = 1_024
 _ERASED: Final = "erased readings"
 _ERASED_STEP: Final = (
-    "They were destroyed. Stop their source, or have the twin's owner record a sample and name its"
-    " readers."
+    "They were destroyed, since their series was erased or they are older than its retention. Stop"
+    " their source, or have the twin's owner share the series again."
 )
 
 

@@ -7,7 +7,14 @@ from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.client import Ledger, Samples
 from twinledger.client.internal import writing
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.writing import Privacy, audience, has_private_series, writer_of
+from twinledger.client.internal.writing import (
+    Privacy,
+    audience,
+    current_consent,
+    has_private_series,
+    writer_of,
+)
+from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     from twinledger.client.internal.writing import PrivateWrite
@@ -30,14 +37,32 @@ async def private_write(
     if not (privacy.is_asked or await has_private_series(session_of(ledger))):
         return None
     write = await writing.PrivateWrite.of(
-        writer_of(ledger), twin_id, series, privacy, may_reopen=True
+        writer_of(ledger), twin_id, series, privacy, may_begin=True
     )
     if write:
         refuse_to_ask("it would hold samples of a private series")
+    elif not current_consent().public:
+        await _require_known(ledger, twin_id, series)
     return write
+
+
+async def _require_known(ledger: Ledger, twin_id: str, series: str) -> None:
+    """Keeps a mistyped name, or a forgotten --for, from publishing a sample."""
+    known = writing.KnownTerms(session_of(ledger), None, binds=True)
+    await known.refresh({twin_id: [series]})
+    if known.twins[twin_id].is_new_beside_private(series):
+        detail = f"{twin_id} has private series, and {series} would be a new, public one"
+        step = (
+            "Check its name. Add --for READER to keep it private, or --public to show it to every"
+            " member for ever. Nothing was sent."
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
 
 
 async def readership(write: "PrivateWrite", samples: Samples, *, dry_run: bool) -> list[Readership]:
     """Checks samples, warns, and returns who would get them."""
-    bindings = (await write.check(samples, dry_run=dry_run)).bindings if samples else []
+    if not samples:
+        write.skip()
+        return []
+    bindings = (await write.check(samples, dry_run=dry_run)).bindings
     return [Readership(each.readers, each.keep_days) for each in bindings]

@@ -62,26 +62,30 @@ class NamedSeries:
     def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
         """Returns the bindings with more readers. With `adds`, the name becomes a private series.
 
-        An erased series is bound again only by its own name.
+        An erased series is bound again only by its own name. With `adds` its erased period takes
+        samples again too.
         """
-        alike = defaultdict[tuple[frozenset[str], int], list[str]](list)
+        alike = defaultdict[tuple[frozenset[str], int, bool], list[str]](list)
         owner = self._twin.owner
         for name in dict.fromkeys([*self.records, *([self._name] if adds else [])]):
             series = self.records.get(name)
             own = series.latest if series and series.latest.owner == owner else None
             current = series.current if series else None
-            if own and own.erased and not current and name != self._name:
+            is_erased = bool(own and own.erased and not current)
+            if is_erased and name != self._name:
                 continue
             before = frozenset(current.readers if current else [f"member:{owner}"])
             days = own.keep_days if own else 0
             after = before | readers, days if keep_days is None else keep_days
             if current is None or after != (before, days):
-                alike[after].append(name)
+                alike[*after, adds and is_erased].append(name)
         bind = partial(operations.bind_series, replaces=True, as_of=self._twin.height)
         return [
             each
-            for (named, days), names in alike.items()
-            for each in self._in_parts(partial(bind, readers=named, keep_days=days), names)
+            for (named, days, reopens), names in alike.items()
+            for each in self._in_parts(
+                partial(bind, readers=named, keep_days=days, reopens=reopens), names
+            )
         ]
 
     def unsharing(self, readers: frozenset[str]) -> list[Costed]:

@@ -4,7 +4,7 @@ Their values stay in this process until they are staged. So no simulation or reh
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -64,6 +64,7 @@ class PrivatePlan:
         self._staging, self._member = comparison.staging, member_of(writer.sender.signer().identity)
         self._known = KnownTerms(writer.session, seconds, writer.sender.co_authors, binds=True)
         self._needed: dict[Series, Binding] = {}
+        self._with_new = set[Series]()
         self._counts = Counter[tuple[tuple[str, ...], int]]()
 
     async def find(self, asked: Privacy) -> None:
@@ -98,6 +99,16 @@ class PrivatePlan:
     def _terms(self, series: StagedSeries) -> SeriesTerms:
         return self._known.twins[series.twin_id].series[series.path]
 
+    @property
+    def _chooser(self) -> Chooser:
+        staging = self._staging
+        return Chooser(staging.privacy, self._member, self._known.subjects, staging.seen_height)
+
+    def may_be_oversight(self, series: StagedSeries) -> bool:
+        """Returns whether a file would begin a public series on a twin with private ones."""
+        twin = self._known.twins[series.twin_id]
+        return not series.is_from_ledger and twin.is_new_beside_private(series.path)
+
     def is_bound(self, series: StagedSeries) -> bool:
         """Returns whether a series may have private samples."""
         return bool(self._terms(series).bindings)
@@ -120,20 +131,14 @@ class PrivatePlan:
             by_hour[hour_of(sample[0])].append(sample)
         return Held(by_hour, former, unseen_periods(samples))
 
-    def refusals(
-        self, series: StagedSeries, hours: Iterable[Hour]
-    ) -> list[tuple[Run, LedgerError]]:
+    def refusals(self, series: StagedSeries, hours: list[Hour]) -> list[tuple[Run, LedgerError]]:
         """Returns the new samples that would not count. Their sources are their indexes."""
         key = series.twin_id, series.path
-        chooser = Chooser(
-            self._staging.privacy,
-            self._member,
-            self._known.subjects,
-            self._staging.seen_height,
-        )
-        sorter = Sorter(self._known, chooser, _NO_MODELS)
+        sorter = Sorter(self._known, self._chooser, _NO_MODELS)
         sorter.add(Run(*key, checked_samples(*it[:2]), range(len(it.lines))) for it in hours)
         self._needed |= sorter.needed
+        if hours:
+            self._with_new.add(key)
         self._comparison.warnings += (
             sorter.notes if len(self._comparison.warnings) < _LISTED_MAX else ()
         )
@@ -145,7 +150,7 @@ class PrivatePlan:
 
     async def conclude(self, members: Collection[str]) -> None:
         """Says who gets the samples, and stops the plan if a series cannot be bound."""
-        comparison, binds = self._comparison, bind_operations(self._needed, self._known)
+        comparison, binds = self._comparison, bind_operations(self._needed)
         for terms, count in self._counts.most_common():
             comparison.notes.append(
                 f"private, for {audience(*terms)}: {count:,} of the new samples"
@@ -155,11 +160,15 @@ class PrivatePlan:
                 "every member sees the twins, their relationships and the names of their series"
             )
         comparison.warnings += notes_of(binds, self._known)[:_LISTED_MAX]
+        complete = map(self._staging.series.__getitem__, self._staging.private - self._with_new)
+        unheeded = (self._chooser.unheeded(self._terms(it), it.twin_id) for it in complete)
+        comparison.warnings += sorted(it for each in unheeded for it in each)[:_LISTED_MAX]
         binder = Binder(self._writer, self._seconds)
         new = {
             it: model for it, model in comparison.models.items() if it not in comparison.existing
         }
         await binder.plan(binds, new)
+        await binder.check_identities(self._staging.privacy.readers)
         if not (binder.failures or new):
             await binder.try_out()
         comparison.stop = comparison.stop or next(iter(binder.failures.values()), None)

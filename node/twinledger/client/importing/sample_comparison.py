@@ -58,6 +58,11 @@ _REPLACED: Final = advising(
     " properties",
     "on_conflict correct",
 )
+_BESIDE_PRIVATE: Final = advising(
+    "the twin has private series, and this would be a new, public one; name its readers to keep it"
+    " private; --public shows it to every member for ever, and --ignore leaves it out",
+    "public ignore",
+)
 _PRIVATE: Final = advising(
     "the series has the name of a private property; --public shows it to every member for ever, and"
     " --ignore leaves it out",
@@ -186,6 +191,8 @@ class SampleComparison:
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
             return _PRIVATE
+        if self._private and not comparison.is_public and self._private.may_be_oversight(series):
+            return _BESIDE_PRIVATE
         known = [each.name for each in twin.series] if twin else []
         if series.path not in known:
             self._new_series[twin_id] += 1

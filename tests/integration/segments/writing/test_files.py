@@ -81,3 +81,30 @@ def test_an_import_with_readers_stops_at_properties_and_unknown_members(clinic, 
         clinic.imports.load(tmp_path / "people.csv", id="id", readers=INSURER)
     with refused(Code.MEMBER_NOT_FOUND):
         clinic.imports.load(table(61), twin="person-1", readers=["member:nobody"])
+
+
+def recorded(site, *words):
+    return invoke("twin", "record", *words, "--profile", site.profile_file()).output
+
+
+def test_a_new_public_series_beside_private_ones_must_be_declared(site, clinic, twin, table):
+    recorded(site, twin, "heat", "37", "--for", "member:insurer")
+    assert "new, public one" in recorded(site, twin, "pulse", "60")
+    with refused(Code.IMPORT_REFUSED, "new, public one"):
+        clinic.imports.load(table(60), twin=twin)
+    recorded(site, twin, "pulse", "61", "--public")
+    recorded(site, twin, "pulse", "62")
+    assert values(clinic, twin) == [61, 62]
+
+
+@pytest.mark.parametrize(("first", "said"), [([], "in PUBLIC"), (["--for", "all"], "stays for all")])
+def test_a_file_that_is_repeated_with_other_readers_says_who_has_it(
+    site, clinic, twin, table, first, said
+):
+    recorded(site, twin, "pulse", "--csv", table(61), *first)
+    assert said in recorded(site, twin, "pulse", "--csv", table(61), "--for", "member:insurer")
+    assert said in str(clinic.imports.plan(table(61), twin=twin, readers=INSURER).warnings)
+
+
+def test_a_retention_that_is_shorter_than_the_samples_age_is_named(site, twin, table):
+    assert "kept for 30d" in recorded(site, twin, "pulse", "--csv", table(61), "--keep", "30d")

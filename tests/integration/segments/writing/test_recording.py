@@ -47,6 +47,7 @@ def test_a_call_with_a_bad_sample_or_reader_binds_nothing(site, clinic, twin):
         (Code.MODEL_VIOLATION, "high", 0, {"readers": INSURER}),
         (Code.SERIES_ERASED, 1, 3, {"keep": "1d"}),
         (Code.BAD_REQUEST, 1, 0, {"keep": "5h"}),
+        (Code.BAD_READERS, 1, 0, {"readers": ["identity:insurer/admn"]}),
         (Code.BAD_SUBJECT, 1, 0, {"readers": ["insurer"]}),
     ]:
         with refused(code):
@@ -91,18 +92,16 @@ def test_old_readers_undo_no_unsharing_that_overtakes_a_segment(site, clinic, tw
         clinic.twins.record(twin, {"pulse": [(site.now, 2)]}, readers=["all"])
 
 
-def test_only_a_call_that_names_readers_after_an_erasure_begins_again(
-    site, clinic, twin, monkeypatch
-):
+def test_only_sharing_begins_a_series_again_after_an_erasure(site, clinic, twin, monkeypatch):
     old = {"pulse": [(site.now, 1)]}
     after_staging(monkeypatch, site, op.erase_series(twin, ["pulse"]))
-    for named in (INSURER, None):
+    for named in (INSURER, INSURER, None):
         with refused(Code.SERIES_ERASED):
             clinic.twins.record(twin, old, readers=named)
     with refused(Code.SERIES_ERASED), clinic.twins.batcher(readers=INSURER) as batcher:
         batcher.add(twin, "pulse", 2)
-    with pytest.warns(LedgerWarning, match="was erased"):
-        clinic.twins.record(twin, {"pulse": [(site.now, 3)]}, readers=INSURER)
+    clinic.content.share(twin, "pulse", INSURER, make_private=True)
+    clinic.twins.record(twin, {"pulse": [(site.now, 3)]}, readers=INSURER)
     with refused(Code.SERIES_ERASED), clinic.twins.batcher(readers=INSURER) as batcher:
         batcher.record(twin, old)
         batcher.add(twin, "pulse", 4)

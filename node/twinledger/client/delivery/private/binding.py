@@ -2,6 +2,7 @@
 
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
+from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.failures import Rejected
@@ -10,28 +11,30 @@ from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import blind_rules
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.privacy import audience
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
+from twinledger.v1.consortium_service_pb2 import ListIdentitiesRequest
 from twinledger.v1.private_series_pb2 import BindSeries
 
 _SERIES_MAX: Final = 64
 """The most series in one operation. They fit the smallest transaction."""
+_IDENTITY: Final = "identity:"
 _OF_READERS: Final = (Code.MEMBER_NOT_FOUND, Code.BAD_READERS, Code.READER_LEFT)
 
 
-def bind_operations(needed: Mapping[Series, Binding], known: KnownTerms) -> list[Operation]:
+def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
     """Returns the operations that make some bindings."""
-    alike = defaultdict[tuple[str, tuple[str, ...], int, bool], list[str]](list)
+    alike = defaultdict[tuple[str, tuple[str, ...], int], list[str]](list)
     for (twin_id, series), it in sorted(needed.items()):
-        reopens = known.twins[twin_id].series[series].is_erased
-        alike[twin_id, it.readers, it.keep_days, reopens].append(series)
+        alike[twin_id, it.readers, it.keep_days].append(series)
     return [
-        _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days, reopens=reopens), part)
-        for (twin_id, readers, days, reopens), names in alike.items()
+        _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days), part)
+        for (twin_id, readers, days), names in alike.items()
         for part in (names[at : at + _SERIES_MAX] for at in range(0, len(names), _SERIES_MAX))
     ]
 
@@ -42,11 +45,7 @@ def notes_of(operations: Iterable[Operation], known: KnownTerms) -> list[Finding
     for each in (it.bind_series for it in operations):
         for series in each.series:
             terms, subject = known.twins[each.twin_id].series[series], f"{each.twin_id}'s {series}"
-            if each.reopens:
-                text = f"{subject} was erased. With this it takes samples again, for"
-                text += f" {audience(each.readers, each.keep_days)}."
-                notes.append(Finding(Code.SERIES_ERASED, text, twin=each.twin_id))
-            elif terms.has_public and not terms.bindings:
+            if terms.has_public and not terms.bindings:
                 text = f"{subject} becomes private. Its earlier samples stay public for ever."
                 notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
     return notes
@@ -85,6 +84,27 @@ class Binder:
                 session, transaction, new or {}, self._seconds
             )
             self._transactions.append(transaction)
+
+    async def check_identities(self, named: Iterable[str] | None) -> None:
+        """Refuses a mistyped reader, since the right one could never get these samples later."""
+        queued = [it for each in self._transactions for it in each]
+        readers = {it for each in queued for it in each.bind_series.readers}
+        for reader in sorted(
+            it for it in readers.intersection(named or ()) if it.startswith(_IDENTITY)
+        ):
+            name = reader.removeprefix(_IDENTITY)
+            if not await self._exists(name):
+                error = LedgerError(Code.BAD_READERS, f"there is no identity {name}")
+                self._fail((it for it in queued if reader in it.bind_series.readers), error)
+
+    async def _exists(self, name: str) -> bool:
+        await self._writer.session.linearize(self._seconds)
+        request = ListIdentitiesRequest(member=member_of(name))
+        async with aclosing(PlainReads(self._writer.session).identities(request)) as records:
+            async for each in records:
+                if each.identity == name:
+                    return True
+        return False
 
     async def try_out(self) -> None:
         """Simulates the first transaction, as far as this identity may."""

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code
 from twinledger.twins.private.collections import collection_id
@@ -53,15 +54,26 @@ class Chooser(NamedTuple):
             return None
         return _differs(terms.latest if terms.latest in shown else shown[-1])
 
+    def unheeded(self, terms: SeriesTerms, twin_id: str) -> list[Finding]:
+        """Returns a warning if the named readers are not those of samples that are all there."""
+        subject, latest = f"{twin_id}'s {terms.name}", terms.latest
+        if latest is None and terms.has_public:
+            text = f"what {subject} already has stays in PUBLIC, for ever."
+            if not terms.is_private:
+                text += " The series becomes private only with a new sample that names readers."
+            return [Finding("STAYS_PUBLIC", text, twin=twin_id)]
+        if latest and latest.owner and not latest.erased and not self.names(latest):
+            text = f"{subject} stays for {audience(latest.readers, latest.keep_days)}."
+            text += " Recording its samples again does not change that."
+            return [Finding(Code.READERS_DIFFER, text, twin=twin_id)]
+        return []
+
     def new_binding(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         """Completes the terms of the next binding, for a series without a current one."""
         asked, latest = self.privacy, terms.latest
         is_decided = bool(self.seen_height and asked.readers and terms.manages)
-        if latest and terms.is_erased:
-            if not (is_decided and latest.erased <= self.seen_height):
-                return ERASED
-            kept = [each.to_us for each in terms.bindings if not each.erased]
-            new = new._replace(from_us=max(kept, default=0))
+        if terms.is_erased:  # or a nightly job would bring the erased samples back
+            return ERASED
         if new.refusal:
             return refusal_of(new)
         if terms.restricted and not is_decided:
@@ -93,9 +105,16 @@ class Chooser(NamedTuple):
 
 ERASED = Fault(
     Code.SERIES_ERASED,
-    next_step="Leave these samples out. To begin again after an erasure, an admin or operator of"
-    " the twin's owner records a sample and names its readers.",
+    next_step="Leave these samples out. The twin's owner can begin the series again by sharing it"
+    " (docs/private-series.md#begin-again-after-an-erasure).",
 )
+
+
+def too_old(keep_days: int) -> Fault:
+    """Returns the fault of samples that their retention would destroy at once."""
+    text = f" is kept for {keep_days}d from each sample's own time, and these samples are older"
+    advice = "Leave them out. If the series is not private yet, you can name a longer retention."
+    return Fault(Code.SERIES_ERASED, text, advice)
 
 
 def refusal_of(binding: Binding) -> Fault:

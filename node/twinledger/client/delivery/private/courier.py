@@ -106,9 +106,11 @@ class PrivateCourier:
         if sorter.refused and self._is_strict:
             raise sorter.refused[0].error
         needed = {it: new for it, new in sorter.needed.items() if it not in self._failures}
-        self.binds = bind_operations(needed, self.terms)
+        self.binds = bind_operations(needed)
         self._binder = Binder(self._writer, self._seconds)
         await self._binder.plan(self.binds)
+        if self._seen_height:  # a stream's reader may be admitted later
+            await self._binder.check_identities(self._privacy.readers)
         failures = self._failures | self._binder.failures
         if failed := sorter.needed.keys() & failures.keys():
             if self._is_strict:

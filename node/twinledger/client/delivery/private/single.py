@@ -44,14 +44,14 @@ class PrivateWrite:
 
     @classmethod
     async def of(
-        cls, writer: Writer, twin_id: str, series: str, privacy: Privacy, *, may_reopen: bool
+        cls, writer: Writer, twin_id: str, series: str, privacy: Privacy, *, may_begin: bool
     ) -> Self | None:
         """Returns None if the samples are public. Without readers the ledger needs protocol 3."""
         wanted = {
             str(names.twin_id(twin_id)): [names.path(series, writer.session.limits.max_path_depth)]
         }
         courier = PrivateCourier(
-            writer, privacy, None, seen_height=None if may_reopen else 0, is_strict=True
+            writer, privacy, None, seen_height=None if may_begin else 0, is_strict=True
         )
         return None if await courier.public_among(wanted) else cls(writer, courier, twin_id, series)
 
@@ -69,6 +69,10 @@ class PrivateWrite:
         segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
         operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
         return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
+
+    def skip(self) -> None:
+        """Warns if the named readers have no effect, since no sample is new."""
+        warn(self._courier.chooser.unheeded(self.terms, self._names[0]))
 
     async def send(self, *, together: bool = False) -> list[TransactionReceipt]:
         """Sends the samples of the last `check`; if `together`, in one transaction."""

@@ -13,7 +13,7 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.delivery.loads import Run
-from twinledger.client.delivery.private.choosing import ERASED, Chooser, Fault, refusal_of
+from twinledger.client.delivery.private.choosing import ERASED, Chooser, Fault, refusal_of, too_old
 from twinledger.client.private_series.privacy import audience
 from twinledger.client.samples import checked_samples
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
@@ -151,11 +151,12 @@ class Sorter:
         ahead_us = self._known.time_us + SAMPLE_LEAD_US_MAX + 1
 
         def period(time_us: int) -> _Period:
+            of_time = [it for it in planned.bindings if it.from_us <= time_us < it.to_us]
             if any(time_us in each for each in gone):
-                return _Period(ERASED)
+                is_old = of_time and not any(it.erased for it in planned.bindings)
+                return _Period(too_old(of_time[-1].keep_days) if is_old else ERASED)
             if mismatch or time_us >= ahead_us:
                 return _Period(mismatch or _AHEAD)
-            of_time = [it for it in planned.bindings if it.from_us <= time_us < it.to_us]
             if binding := next((it for it in reversed(of_time) if not it.closed), None):
                 return self._period(terms, binding)
             return _Period(ERASED if any(it.erased for it in of_time) else unbound)

@@ -49,7 +49,8 @@ async def left_out(
         for twin_id, path, text in named:
             reader, holder = Subject.parse(text), member_of_reader(text)
             if state.consortium.member(holder) is None:
-                findings.append(_gone(twin_id, holder))
+                if not path.startswith("telemetry/"):  # such a binding is rejected
+                    findings.append(_gone(twin_id, holder))
                 continue
             policy = policies[twin_id] = policies.get(twin_id) or await _policy(session, twin_id)
             if not (policy.partial or await _admits(session, twin_id, policy, path, reader)):

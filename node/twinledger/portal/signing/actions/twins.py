@@ -170,7 +170,7 @@ def record(
         if not (privacy.is_asked or await has_private_series(session_of(ledger))):
             return None
         writes = [
-            await PrivateWrite.of(writer_of(ledger), twin_id, it, privacy, may_reopen=False)
+            await PrivateWrite.of(writer_of(ledger), twin_id, it, privacy, may_begin=False)
             for it in given
         ]
         if any(writes) and (expected_version is not None or writes[1:]):
