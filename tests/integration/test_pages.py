@@ -50,6 +50,7 @@ GUIDES = [
         "names.md",
         "predictions.md",
         "privacy.md",
+        "private-series.md",
         "proofs.md",
         "publishing.md",
         "rest.md",

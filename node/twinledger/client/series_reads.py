@@ -5,7 +5,7 @@ no other part.
 """
 
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing
+from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -125,11 +125,21 @@ async def watch_with_segments(
     """Yields a watch's updates with those of segments.
 
     Only a transaction's last update has the cursor after it. A segment may have none for this
-    watch, so each other update waits for the next.
+    watch, so each other update waits for the next. A late segment's updates come between two
+    transactions, and repeat the cursor that the watch has reached.
     """
-    segments, held = None, None
-    async with aclosing(reads.watch(twin_ids, prefix, after, segments=True)) as updates:
-        async for update in updates:
+    segments: watching.SegmentWatch | None = None
+    updates, held = reads.watch(twin_ids, prefix, after, segments=True), None
+    reached: Cursor | None = None
+    async with aclosing(updates), AsyncExitStack() as stack:
+        while update := await (
+            segments.late.next_of(updates, reached)
+            if segments and reached
+            else anext(updates, None)
+        ):
+            if segments and update.twin_id and update.is_private:  # a late one
+                yield update
+                continue
             if update.twin_id:
                 if held:
                     yield held
@@ -138,13 +148,17 @@ async def watch_with_segments(
                 text = f"A segment of block {update.origin.height} is not proven, and is left out."
                 warn([Finding("SERIES_HAS_GAPS", text)], may_raise=False)
             else:
-                segments = segments or watching.SegmentWatch(session, reads, twin_ids, prefix)
+                if segments is None:
+                    segments = watching.SegmentWatch(session, reads, twin_ids, prefix)
+                    stack.push_async_callback(segments.late.aclose)
                 own = replace(update, cursor=Cursor(update.origin.height, update.origin.index))
                 async for each in segments.updates(streams.before_its_transaction(own)):
                     if held:
                         yield held
                     held = each
             cursor, origin = update.cursor, update.origin
-            if held and (cursor.height, cursor.index) == (origin.height, origin.index):
+            is_last = (cursor.height, cursor.index) == (origin.height, origin.index)
+            reached = cursor if is_last else None
+            if held and is_last:
                 yield held if held is update else replace(held, cursor=cursor)
                 held = None

@@ -12,6 +12,7 @@ import pytest
 from tests.integration.segments.holding import READERS, Ward
 from tests.support.cli.user import User, until
 from twinledger.client import (
+    Code,
     Cursor,
     LedgerError,
     LedgerWarning,
@@ -24,7 +25,7 @@ from twinledger.client import (
 from twinledger.client.delivery.private import corrections
 from twinledger.client.proofs import false_seal
 from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import SampleRun
+from twinledger.exchange.records import EarlierModels, SampleRun
 from twinledger.exchange.tables.exported import read_exported
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.node.segments.reading import excerpts, latest, pages
@@ -276,6 +277,60 @@ def test_two_holders_that_each_lack_a_segment_give_a_whole_answer(ward, reader, 
     monkeypatch.setattr(ReadableFiles, "open", lacking)
     assert reader.twins.samples(*ward.pulse).values == [10, 20]
     assert ward.watched(reader, 2, ward.twins[0])[1].samples["pulse"].values == [20]
+
+
+def test_a_watch_goes_on_and_returns_once_to_a_segment_that_was_missing(ward, reader, monkeypatch):
+    ward.write(10)
+    ward.write(20)
+    honest, lacks = ReadableFiles.open, {1}
+    monkeypatch.setattr(
+        ReadableFiles, "open", lambda *it: None if it[3].number in lacks else honest(*it)
+    )
+    with closing(reader.watch(ward.twins[0], after=ward.start)) as updates:
+        with with_gaps():
+            gap, second = next(updates), next(updates)
+        lacks.clear()
+        late = next(updates)
+        ward.write(30)
+        values = [it.samples["pulse"].values for it in (second, late, next(updates))]
+    assert values == [[20], [10], [30]]
+    assert (late.origin, late.cursor, late.gaps) == (gap.origin, second.cursor, {})
+
+
+def test_the_latest_value_waits_for_busy_holders_longer_than_for_absent_ones(
+    ward, reader, monkeypatch
+):
+    ward.write(10)
+    refusals = [Code.OVERLOADED] * 2
+
+    def busy(*arguments):
+        if refusals:
+            raise LedgerError(refusals.pop())
+        return latest.LatestSearch(*arguments)
+
+    monkeypatch.setattr(segment_service, "LatestSearch", busy)
+    monkeypatch.setattr("twinledger.client.private_series.reading.latest._OUTAGE_SECONDS", 0)
+    assert reader.twins.get(ward.twins[0]).latest == {"pulse": 10}
+
+
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+def test_an_archive_names_the_earlier_model_of_sealed_and_unsealed_samples(ward, tmp_path):
+    def migrate(version, schema):
+        model = {"@context": "dtmi:dtdl:context;3", "@id": f"dtmi:clinic:Cot;{version}"}
+        contents = [{"@type": "Telemetry", "name": "pulse", "schema": schema}]
+        ward.client.models.add(model | {"@type": "Interface", "contents": contents})
+        migration = {"twin_id": ward.twins[0], "model": model["@id"]}
+        ward.client.submit(operations.Operation(migrate_twin=migration))
+
+    migrate(1, "integer")
+    ward.write(10)
+    ward.seal(10)
+    ward.add((2, 20))
+    migrate(2, "string")
+    ward.add((1, "calm"))
+    path = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], samples=True).path
+    (record,) = [it for it in read_archive(path, "a.zip") if isinstance(it, EarlierModels)]
+    assert [record.models[it[2]][-1] for it in record.starts] == ["1", "2", "1"]
 
 
 @pytest.mark.parametrize("lie", ["twin", "height", "omission"])

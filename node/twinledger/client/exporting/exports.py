@@ -103,7 +103,7 @@ class _Work:
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
         writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
-        migrations = Migrations(self.session, self.reads, models)
+        migrations = Migrations(self.session, self.reads, models, writer.source)
         if has_samples and writer.holds_earlier_models:
             async for done in migrations.add(self.spool):
                 self._report("Looking for migrations", done, total)

@@ -6,28 +6,37 @@ unit is at stake, a node's word is enough that a twin was never migrated.
 """
 
 import asyncio
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import aclosing
 from itertools import islice
-from typing import Any
+from typing import Any, Final
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.exporting.private_samples import end_of, origins_of_samples
 from twinledger.client.exporting.snapshot import updates_between, with_needed
 from twinledger.client.exporting.spool import SpooledTwin
+from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import sample_changes
 from twinledger.client.wire import PAGE_SIZE, batch_values
 from twinledger.exchange.archive.earlier_models import ModelTimeline, units_of
+from twinledger.exchange.archive.manifest import Source
 from twinledger.exchange.records import EarlierModels
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.models.describing import Part, all_parts
+from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.series.corrections import Corrector
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest, GetHistoryResponse
+
+_UNLISTED: Final = (Code.PRUNED, Code.ACCESS_DENIED, Code.CONTENT_UNAVAILABLE, Code.SERIES_ERASED)
+"""Why the segments of a series may be unknown. An import then works its models out, and warns."""
 
 
 class Migrations:
@@ -38,7 +47,10 @@ class Migrations:
         needed: The registered models that an import needs for them.
     """
 
-    def __init__(self, session: Session, reads: Reads, models: Mapping[str, Model]) -> None:
+    def __init__(
+        self, session: Session, reads: Reads, models: Mapping[str, Model], source: Source
+    ) -> None:
+        self._source = source
         self._reads = reads
         self._session = session
         self._models = models
@@ -69,9 +81,8 @@ class Migrations:
         if model not in self._models:
             return []
         own = self._series_of(model)
-        names = {
-            it.name for it in entry.series if it.name not in own or self._rivals_of(model, it.name)
-        }
+        names = {it.name for it in entry.series} | dict(entry.private_records).keys()
+        names = {it for it in names if it not in own or self._rivals_of(model, it)}
         if not names:
             return []
         has_same_units = names <= own.keys() and all(
@@ -107,6 +118,7 @@ class Migrations:
 
     async def _timeline(self, entry: SpooledTwin, names: set[str]) -> ModelTimeline | None:
         timeline, withdrawn = ModelTimeline(entry.twin.id), set[tuple[str, int]]()
+        migrations = list[tuple[int, int]]()
         history = updates_between(self._reads, entry.twin.id, 1, entry.version)
         async with aclosing(history) as updates:
             async for update in updates:
@@ -114,6 +126,8 @@ class Migrations:
                     return None
                 if update.kind in ("create_twin", "migrate_twin"):
                     timeline.note_model(getattr(update.operation, update.kind).model)
+                if update.kind == "migrate_twin":
+                    migrations.append((update.origin.height, update.origin.index))
                 for batch in update.operation.record.batches:
                     if batch.series in names:
                         timeline.note_samples(batch.series, batch.times_us)
@@ -122,7 +136,32 @@ class Migrations:
                     withdrawn.update((correction.series, each.time_us) for each in changes)
         if withdrawn:
             await self._withdraw(entry, withdrawn, timeline)
+        for record in (each for each in entry.private if each.name in names):
+            await self._add_private(entry, record, migrations, timeline)
         return timeline
+
+    async def _add_private(
+        self,
+        entry: SpooledTwin,
+        record: PrivateSeries,
+        migrations: list[tuple[int, int]],
+        timeline: ModelTimeline,
+    ) -> None:
+        """A private sample has the model that its twin had when its segment was committed."""
+        if not migrations:
+            timeline.note_sample(record.name, 0, 0)
+            return
+        calls = HolderCalls(self._session, self._reads)
+        pages = SeriesPages(calls, entry.twin.id, record, self._source.height)
+        try:
+            async for time_us, origin in origins_of_samples(pages, end_of(self._source)):
+                model_index = bisect_left(migrations, (origin.height, origin.index))
+                timeline.note_sample(record.name, time_us, model_index)
+        except LedgerError as error:
+            if error.code not in _UNLISTED:
+                raise
+            timeline.forget(record.name)
+            self.needed |= self._rivals_of(entry.twin.model, record.name)
 
     async def _withdraw(
         self, entry: SpooledTwin, times: set[tuple[str, int]], timeline: ModelTimeline

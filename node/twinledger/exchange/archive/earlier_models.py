@@ -33,9 +33,17 @@ class ModelTimeline:
         """Notes the times of samples that were recorded under the newest model."""
         self._times_us[series].setdefault(len(self._models) - 1, array("q")).extend(times_us)
 
+    def note_sample(self, series: str, time_us: int, model_index: int) -> None:
+        """Notes a sample that is in no update, such as a private one."""
+        self._times_us[series].setdefault(model_index, array("q")).append(time_us)
+
     def note_withdrawal(self, series: str, time_us: int, model_index: int) -> None:
         """Notes that a sample no longer counts, so that an archive lacks it."""
         self._withdrawn[series][time_us, model_index] += 1
+
+    def forget(self, series: str) -> None:
+        """Drops a series whose samples are not all known."""
+        self._times_us.pop(series, None)
 
     def records(self, *, has_all_times: bool) -> Iterator[EarlierModels]:
         """Yields a record for each series. Only the ends of its batches may have been noted."""

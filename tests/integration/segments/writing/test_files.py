@@ -97,7 +97,9 @@ def test_a_new_public_series_beside_private_ones_must_be_declared(site, clinic, 
     assert values(clinic, twin) == [61, 62]
 
 
-@pytest.mark.parametrize(("first", "said"), [([], "in PUBLIC"), (["--for", "all"], "stays for all")])
+@pytest.mark.parametrize(
+    ("first", "said"), [([], "in PUBLIC"), (["--for", "all"], "stays for all")]
+)
 def test_a_file_that_is_repeated_with_other_readers_says_who_has_it(
     site, clinic, twin, table, first, said
 ):

@@ -2,5 +2,5 @@
 
 Read in this order: ``holder_calls`` (whom to ask), ``pages`` (the checked claims of a period),
 ``answers`` (samples and totals, joined with the public ones), ``excerpts`` (single segments),
-``watching``, ``latest``.
+``watching`` with ``late_segments``, ``latest``.
 """

@@ -1,8 +1,11 @@
 """Asks the own member's node, and the other holders' only if that fails or lacks bytes."""
 
+import math
+import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, TypeVar
 
+from twinledger.client.connection.failures import NO_ANSWER
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience
@@ -21,9 +24,19 @@ Answer = TypeVar("Answer")
 
 
 class HolderCalls:
-    """The calls of one read. `seconds` limits each of them, and not the read."""
+    """The calls of one read. `seconds` limits each of them, and not the read.
 
-    def __init__(self, session: Session, reads: Reads, seconds: float | None = None) -> None:
+    `outage_seconds` is a shorter limit for holders that are all down, and not just slow.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        reads: Reads,
+        seconds: float | None = None,
+        outage_seconds: float = math.inf,
+    ) -> None:
+        self._outage_seconds = outage_seconds
         self.session, self.reads, self.seconds = session, reads, seconds
         self._holders = Holders(session, reads)
         self._failed: set[RemoteNode] = set()
@@ -39,11 +52,13 @@ class HolderCalls:
     ) -> Answer:
         """Returns the answer that lacks least. `call` also returns how much its answer lacks."""
         patience = Patience(self.session, self.seconds)
+        seconds, began_at = min(patience.seconds, _NODE_SECONDS), time.monotonic()
         while True:
+            asked_at = time.monotonic()
             answers, failures = list[tuple[Answer, int]](), list[LedgerError]()
             for node in await self._nodes([*readers]):
                 try:
-                    answers.append(await call(node, min(patience.seconds, _NODE_SECONDS)))
+                    answers.append(await call(node, seconds))
                 except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                     failures.append(failure := self._holders.failure(node, error))
                     if failure.code in _FINAL and self.is_own(node):
@@ -53,7 +68,11 @@ class HolderCalls:
                     break
             if answers:
                 return min(answers, key=lambda each: each[1])[0]
-            if not await patience.pause(failures):
+            now = time.monotonic()
+            are_down = now - asked_at < seconds / 2 and all(it.code in NO_ANSWER for it in failures)
+            if (are_down and now - began_at >= self._outage_seconds) or not await patience.pause(
+                failures
+            ):
                 raise failures[0]
 
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:

@@ -30,7 +30,7 @@ from twinledger.twins.private.days import SegmentEntry
 from twinledger.twins.private.keys import split_key
 from twinledger.v1 import segment_service_pb2 as pb
 
-_SECONDS = 8.0
+_OUTAGE_SECONDS = 8.0
 """A holder that is down must not keep anybody long from the public part of a twin."""
 _Hints = dict[str, tuple[pb.LatestOfSeries, LatestSample | None]]
 
@@ -39,7 +39,7 @@ async def with_latest(
     session: Session, reads: Reads, twin: Twin, seconds: float | None, *, is_past: bool
 ) -> Twin:
     """Returns a twin with its `private_latest`. A failure is returned with its series."""
-    calls = HolderCalls(session, reads, min(session.seconds(seconds), _SECONDS))
+    calls = HolderCalls(session, reads, seconds, _OUTAGE_SECONDS)
     reading, hints = _Reading(calls, twin, is_past), _Hints()
     member = session.identity.member if session.identity else ""
     held = [it.latest for it in twin.private_series if it.latest.is_held_by(member)]

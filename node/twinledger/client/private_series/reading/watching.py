@@ -17,6 +17,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.private_series.reading.answers import warn_of_gaps
 from twinledger.client.private_series.reading.excerpts import Segment, check_number, gap_of
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.late_segments import LateSegments, Missed
 from twinledger.client.private_series.reading.pages import SeriesPages, require
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.verified_reads import Reads
@@ -40,6 +41,21 @@ class _Arrived:
     samples: defaultdict[str, Samples] = field(default_factory=lambda: defaultdict(Samples))
     corrections: dict[str, list[Correction]] = field(default_factory=dict)
     gaps: defaultdict[str, list[Gap]] = field(default_factory=lambda: defaultdict(list))
+
+    def missing(self) -> set[str]:
+        """Returns the series of which nothing has arrived yet."""
+        return {
+            name
+            for name, gaps in self.gaps.items()
+            if any(each.kind is GapKind.MISSING for each in gaps)
+            and not (self.samples.get(name) or self.corrections.get(name))
+        }
+
+    def keep(self, names: set[str]) -> None:
+        """Drops all other series."""
+        for by_series in (self.samples, self.corrections, self.gaps):
+            for name in by_series.keys() - names:
+                del by_series[name]
 
     def updates(self, notice: TwinUpdate, twin_id: str) -> Iterator[TwinUpdate]:
         record = Operation()
@@ -70,6 +86,7 @@ class SegmentWatch:
         self._numbers: dict[str, int] = {}
         self._records: dict[tuple[str, str], PrivateSeries] = {}
         self._last = (0, 0, 0)
+        self.late = LateSegments(self._late_updates)
 
     async def updates(self, notice: TwinUpdate) -> AsyncIterator[TwinUpdate]:
         """Yields the updates of a segment, all with the notice's cursor."""
@@ -79,6 +96,26 @@ class SegmentWatch:
             return
         self._last = position
         self._calls.session.seen.prove(origin.height)
+        missed = Missed(notice, set())
+        async for twin_id, arrived in self._twins(notice):
+            missed.series.update((twin_id, name) for name in arrived.missing())
+            for update in arrived.updates(notice, twin_id):
+                yield update
+        if missed.series:
+            self.late.add(missed)
+
+    async def _late_updates(self, missed: Missed) -> list[TwinUpdate]:
+        updates, owed = list[TwinUpdate](), set[tuple[str, str]]()
+        async for twin_id, arrived in self._twins(missed.notice):
+            names = {it for it in arrived.gaps if (twin_id, it) in missed.series}
+            owed.update((twin_id, name) for name in arrived.missing())
+            arrived.keep(names - arrived.missing())
+            updates += arrived.updates(missed.notice, twin_id)
+        missed.series.intersection_update(owed)
+        return updates
+
+    async def _twins(self, notice: TwinUpdate) -> AsyncIterator[tuple[str, _Arrived]]:
+        origin = notice.origin
         request = pb.ReadExcerptRequest(
             segment=notice.operation.commit_segment,
             height=origin.height,
@@ -89,9 +126,8 @@ class SegmentWatch:
         while True:
             read = partial(self._read, Segment.of(notice), request)
             twins, request.first_twin = await self._calls.best([EVERY_MEMBER], read)
-            for twin_id, arrived in twins.items():
-                for update in arrived.updates(notice, twin_id):
-                    yield update
+            for each in twins.items():
+                yield each
             if not request.first_twin:
                 return
 
@@ -137,10 +173,11 @@ class SegmentWatch:
                 self._records, self._numbers = {}, {}
             twin = await self._calls.reads.complete_twin(it.twin_id, seconds)
             self._records |= {(twin.id, each.name): each for each in twin.private_series}
+        record = self._records[name]
         if self._numbers.get(it.twin_id) != parts.twin:
             await check_number(self._calls, node, seconds, name, parts.twin)
             self._numbers[it.twin_id] = parts.twin
-        return self._records[name]
+        return record
 
 
 async def _add_from_claim(
