@@ -28,6 +28,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.clock import machine_us
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.deferring import Deferring
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.proposer import Proposer
@@ -83,7 +84,7 @@ class Led:
             replica=self.replica,
             limits=Limits,
             notifier=self.notifier,
-            screening=Mock(holds_pool=False),
+            screening=Mock(holds_pool=False, deferring=Deferring(self.pool)),
             recheck_refused=settle_nothing,
         )
 

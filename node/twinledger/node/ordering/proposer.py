@@ -250,7 +250,8 @@ class Proposer:
         while self.pool.waiting and self._has_room() and self._has_gathered():
             if (time_us := self.replica.block_time_us()) is None:
                 break  # retried at the next housekeeping
-            pending = self._take_block()
+            if not (pending := self._take_block()):
+                break
             body = BlockBody(time_us, tuple(p.raw for p in pending)).encode()
             try:
                 self.replica.propose(body)
@@ -279,6 +280,7 @@ class Proposer:
             executed >= self.replica.first_index_led
             and self.replica.core.last_index - executed < _BLOCKS_IN_FLIGHT
             and work < _FULL_BLOCKS * self.pace.work
+            and not self.screening.deferring.waits(executed, self.replica.core.last_index)
         )
 
     def _has_gathered(self) -> bool:
@@ -306,10 +308,12 @@ class Proposer:
         self._travel_timer = None
         self.wake()
 
-    def _take_block(self) -> list[Pending]:
+    def _take_block(self) -> Sequence[Pending]:
         limits = self.limits()
         work = min(limits.max_block_work, self.pace.work)
-        return self.pool.take(limits.max_block_transactions, limits.max_block_bytes, work)
+        taken = self.pool.take(limits.max_block_transactions, limits.max_block_bytes, work)
+        heights = self.notifier.height, self.replica.core.last_index
+        return self.screening.deferring.cut(taken, *heights)
 
     def _leader_elsewhere(self) -> NodeId | None:
         leader = self.replica.core.leader

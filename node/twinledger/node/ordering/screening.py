@@ -37,6 +37,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.deferring import Deferring
 from twinledger.node.ordering.fair_queue import Account, Line
 from twinledger.node.ordering.lag import MODEL_TAG, READERS
 from twinledger.node.ordering.pool import Pending, Pool
@@ -135,10 +136,12 @@ class Screening:
     """The leadership under which the whole pool was last screened."""
     _is_screening_pool: bool = False
     _threads: Line = field(default_factory=lambda: Line(2))
+    deferring: Deferring = field(init=False)
     _series: SeriesScreen = field(init=False)
 
     def __post_init__(self) -> None:
-        self._series = SeriesScreen(self.chain, self.pool)
+        self.deferring = Deferring(self.pool)
+        self._series = SeriesScreen(self.chain, self.pool, self.deferring)
         self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
 
     async def refusals(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
@@ -190,7 +193,7 @@ class Screening:
             # a run of such blocks would keep it from forwarding.
             now, leads = self.progress, self.replica.leads
             self.progress = Progress(now.blocks + 1, now.screenings + int(leads))
-            if leads and self.pool.waiting:
+            if leads and (self.pool.waiting or execution.left_over):
                 self._screened_under = None
         self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
         self.replica.unexecuted_binds.executed(execution.header.height)

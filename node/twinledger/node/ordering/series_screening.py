@@ -16,6 +16,7 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.ledger.state import CountedState
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.ordering.deferring import ANY_TWIN, Deferring
 from twinledger.node.ordering.pool import Pool
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
@@ -34,7 +35,6 @@ from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel
 
 _PROTOCOL: Final = 3
 _PLAIN_MAX: Final = 1 << 17
-_ANY_TWIN: Final = TwinId("")
 _MOVES: Final = frozenset({CreateTwin, MigrateTwin, TransferTwin})
 _TURNS: Final = frozenset({*_MOVES, BindSeries, SetPrivateModel, Approve})
 _CARRIERS: Final = CARRIERS | SAMPLE_CARRIERS
@@ -50,6 +50,7 @@ class SeriesScreen:
 
     chain: ChainStore
     pool: Pool
+    deferring: Deferring
     is_on: bool = False
     _has_private: bool = False
     _has_models: bool = False
@@ -90,14 +91,16 @@ class SeriesScreen:
 
     def pooled(self, transaction: Transaction) -> None:
         """Takes note of a transaction that has entered the pool."""
-        for twin_id in self._turned(transaction):
+        turned = set(self._turned(transaction))
+        self.deferring.note(transaction.id, _twins(transaction, SAMPLE_CARRIERS), turned)
+        for twin_id in turned:
             self._turning.setdefault(twin_id, {})[transaction.id] = transaction.authors[0].identity
 
     def _turned(self, transaction: Transaction) -> Iterator[TwinId]:
         for operation in transaction.operations:
             message = operation.kind.message
             if message in _TURNS and (message not in _MOVES or self._has_models):
-                yield getattr(operation.value, "twin_id", _ANY_TWIN)
+                yield getattr(operation.value, "twin_id", ANY_TWIN)
 
     def follows_own_change(self, transaction: Transaction) -> bool:
         """Returns whether it has samples that a pending transaction of its author may make private.
@@ -109,7 +112,7 @@ class SeriesScreen:
         author, twin_ids = transaction.authors[0].identity, _twins(transaction, SAMPLE_CARRIERS)
         return bool(twin_ids) and any(
             other == author and each in self.pool
-            for twin_id in (*twin_ids, _ANY_TWIN)
+            for twin_id in (*twin_ids, ANY_TWIN)
             for each, other in self._turning.get(twin_id, {}).items()
         )
 
@@ -122,7 +125,7 @@ class SeriesScreen:
             or twin_id.encode() in logged
             or any(each != transaction.id and each in self.pool for each in noted)
             for twin_id in _twins(transaction, _CARRIERS)
-            for noted in (self._turning.get(twin_id, ()), self._turning.get(_ANY_TWIN, ()))
+            for noted in (self._turning.get(twin_id, ()), self._turning.get(ANY_TWIN, ()))
         )
 
     def is_known_plain(self, transaction: Transaction) -> bool:

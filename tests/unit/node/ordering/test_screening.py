@@ -24,6 +24,7 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import sign
 from twinledger.node.ordering import screening
+from twinledger.node.ordering.deferring import DEFERRALS_MAX
 from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
 from twinledger.node.ordering.submission import Waiting
 from twinledger.twins.series.corrections import SampleChange
@@ -267,3 +268,30 @@ async def test_other_values_under_the_name_of_a_private_series_must_be_declared(
         new, sample = op.create_twin("b", model=NEW_MODEL), op.record("b", {"x": [HOUR]})
         assert await status_of(here, new, sample) is Code.SERIES_IS_PRIVATE
         assert await status_of(here, sample) is Code.TWIN_NOT_FOUND
+
+
+@pytest.mark.parametrize("turn", TURNS.values(), ids=TURNS)
+@looped
+async def test_no_block_has_an_admitted_sample_behind_what_makes_it_private(tmp_path, turn) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        pool, deferring = here.node.pool, here.submission.screening.deferring
+        for each in (SAMPLE, op.retire_twin("z"), turn):
+            assert await status_of(here, each) == Waiting()
+        sample, later, turning = pool.take(9, 1 << 20, 1 << 20)
+        assert deferring.cut([turning, sample, later], 2, 2) == [turning]
+        assert [deferring.waits(*it) for it in ((2, 3), (3, 3), (2, 2))] == [True, False, False]
+        assert not deferring.cut(pool.take(9, 1 << 20, 1 << 20), 2, 3)
+        await execute(here, turn)
+        await here.submission.screening.screen_pool()
+        assert pool.unhanded() == [later]
+
+
+@looped
+async def test_transactions_that_keep_failing_do_not_keep_a_sample_out(tmp_path: Path) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        assert [await status_of(here, each) for each in (SAMPLE, BIND)] == [Waiting()] * 2
+        sample, bind = here.node.pool.unhanded()
+        for height in range(DEFERRALS_MAX + 1):
+            here.node.pool.take(9, 1 << 20, 1 << 20)
+            block = here.submission.screening.deferring.cut([bind, sample], height, height)
+            assert (sample in block) == (height == DEFERRALS_MAX)
