@@ -46,6 +46,17 @@ def back_up_content(settings: Configuration, backup: Path) -> int:
             return copying.back_up(store, _folders(backup))
 
 
+def loss_warnings(settings: Configuration, backup: Path) -> list[str]:
+    """Returns a warning if a backup has content that its node has lost."""
+    with as_storage_failure("back up the content"):
+        count = len(copying.lost_items(_store(settings, backup), _folders(backup)))
+    warning = (
+        f"Items that the node has lost, and this backup keeps: {count:,}. Restore its content into"
+        " the node; until then no erasure reaches them."
+    )
+    return [warning] if count else []
+
+
 def restore_content(backup: Path, settings: Configuration) -> int:
     """Gives a stopped node the content that it lacks; returns the number of those items.
 

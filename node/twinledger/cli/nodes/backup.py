@@ -86,7 +86,12 @@ def backup(
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import PRIVATE, back_up_content, has_content
+    from twinledger.maintenance.content_backup import (
+        PRIVATE,
+        back_up_content,
+        has_content,
+        loss_warnings,
+    )
     from twinledger.maintenance.live_backup import back_up_running
     from twinledger.node.configuration import load
 
@@ -109,6 +114,7 @@ def backup(
             about["content_items"] = count
         elif has_content(out):
             warnings.append(_CONTENT_LEFT)
+        warnings += loss_warnings(settings, out) if settings else []
     if wants_json():
         print_json({"backup": out, "height": height} | about | warnings_json(warnings))
     else:

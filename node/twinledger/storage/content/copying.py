@@ -2,7 +2,8 @@
 
 A backup has the store's two folders. It follows the store: what the node has destroyed is destroyed
 there too. A lost or replaced disk must not pass for that, so each folder has the store's random
-name, and a backup follows only the store from which it was begun.
+name, and a backup follows only the store from which it was begun. Nor must a lost item, so each
+gets a mark in the store, which only its destruction removes.
 
 No lock is shared with the node. An item counts once its key is copied, which is done last, and
 only if that key was the same before and after its bytes were read.
@@ -18,7 +19,7 @@ from typing import Final, NamedTuple
 
 from twinledger.files import durable, paths, platform
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.storage.content.files import make_folder, read_record
+from twinledger.storage.content.files import drop_saved_mark, make_folder, read_record, saved_mark
 
 _NAME: Final = ".name"
 _RESTORED: Final = ".restored"
@@ -57,12 +58,33 @@ def back_up(store: Folders, backup: Folders) -> int:
         for name in _files(store.content):
             try:
                 _copy(store, backup, name)
+                if name.suffix == ".item":
+                    _mark(store.key_of(name))
             except FileNotFoundError:
                 has_missed = True
         # What has gone may have been replaced in a folder that this pass had left already.
         if not _drop_destroyed(store, backup) and not has_missed:
             break
     return sum(1 for _ in _files(backup.keys))
+
+
+def lost_items(store: Folders, backup: Folders) -> set[Path]:
+    """Returns the items of a backup that its store has lost, and not destroyed."""
+    return {
+        name
+        for name in _files(backup.content)
+        if name.suffix == ".item"
+        and not (paths.exists(store.content / name) or paths.exists(store.key_of(name)))
+        and paths.exists(saved_mark(store.key_of(name)))
+    }
+
+
+def _mark(key: Path) -> None:
+    if not paths.exists(mark := saved_mark(key)) and os.access(key, os.W_OK):
+        make_folder(mark.parent)
+        mark.touch(0o600)
+        if not paths.exists(key):  # it was destroyed just now
+            drop_saved_mark(key)
 
 
 def restore(backup: Folders, store: Folders) -> int:
@@ -143,13 +165,17 @@ def _copy(source: Folders, target: Folders, name: Path) -> bool:
 
 
 def _drop_destroyed(store: Folders, backup: Folders) -> bool:
-    """Destroys what the store no longer has; returns whether there was an item among it."""
-    has_dropped = False
+    """Destroys what the store has destroyed; returns whether there was an item among it."""
+    has_dropped, lost = False, lost_items(store, backup)
+    folders = {each.parent for each in lost}
     for name in _files(backup.content):
         is_item = name.suffix == ".item"
         if paths.exists(store.content / name) or (is_item and paths.exists(store.key_of(name))):
             continue  # an item that has lost only one of its files was not destroyed
         if name.name == _ENTRIES and paths.exists(store.keys / name.parent):
+            continue
+        is_of_day = name.name == _ENTRIES or name.suffix == ".note"
+        if name.with_suffix(".item") in lost or (is_of_day and name.parent in folders):
             continue
         if is_item:
             _destroy_key(backup.key_of(name))

@@ -4,6 +4,7 @@
     CONTENT/CHAIN/xx/PATH/ITEM.part    label, encrypted header, the first encrypted chunks
     CONTENT/CHAIN/xx/PATH/ITEM.item    the same, once it is complete and synced
     CONTENT/CHAIN/xx/PATH/ITEM.staged  the staging, if it came before its transaction
+    KEYS/CHAIN/.saved/HASH             empty; a backup has the item, and it was not destroyed
 
 PATH is a hash of twin and path, xx its beginning, and ITEM a hash of the reference. Both folders
 label an item, so that an erasure finds what is left of it when the other folder was lost.
@@ -146,6 +147,20 @@ class ItemFiles:
         _remove(self.keys_folder, self.key)
         unfinished = self.folder / f"{self.staged.name}.new"
         _remove(self.folder, self.complete, self.partial, unfinished, self.staged)
+        drop_saved_mark(self.key)
+
+
+def saved_mark(key: Path) -> Path:
+    """Returns the file by which a backup tells a lost item from a destroyed one."""
+    top = key.parent.parent.parent
+    return (top.parent if top.name == "segments" else top) / ".saved" / hashed_name(*key.parts[-3:])
+
+
+def drop_saved_mark(key: Path) -> None:
+    """Durably tells the backups that an item is gone on purpose."""
+    with suppress(FileNotFoundError, NotADirectoryError):
+        (mark := saved_mark(key)).unlink()
+        sync_directory(mark.parent)
 
 
 def make_folder(folder: Path) -> None:

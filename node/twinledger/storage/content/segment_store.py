@@ -4,12 +4,14 @@
     CONTENT/CHAIN/segments/COLLECTION/DAY/NAME-N.item  encrypted blocks
     CONTENT/CHAIN/segments/COLLECTION/DAY/entries      see `entry_lists`
     CONTENT/CHAIN/segments/**/*.note                   small records without any sample
+    KEYS/CHAIN/segments/**/*.mark                      empty; says that such a note should exist
     CONTENT/CHAIN/segments/drafts/*.part               copies that are being written
 
 N is 0 or 1. A copy takes the free one, and is durable before the one that it replaces is destroyed.
 """
 
 import os
+import re
 import shutil
 import threading
 from collections import Counter
@@ -26,6 +28,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.storage.content.files import (
     ItemFiles,
     as_content_error,
+    drop_saved_mark,
     make_folder,
     names_in,
     read_record,
@@ -154,6 +157,8 @@ class SegmentStore:
             files.destroy()
             if copy is not None and day in self._counted:
                 self._charge(copy.label, -1)
+        else:
+            drop_saved_mark(files.key)
 
     def _keys(self, day: DayId, name: str) -> list[Copy]:
         copies = [Copy.load(day, self._files(day, name, each), self.epoch) for each in (0, 1)]
@@ -172,6 +177,10 @@ class SegmentStore:
         """Returns the names in a folder of the store, without their endings."""
         with as_content_error("list its segments"):
             return names_in(self.folder / below, self.keys_folder / below)
+
+    def collections(self) -> list[str]:
+        """Returns the collections of which anything is on the disk."""
+        return [each for each in self.listed("") if re.fullmatch("[0-9a-f]{32}", each)]
 
     def days(self, collection: str) -> list[DayId]:
         """Returns the days of which anything is on the disk."""
@@ -203,6 +212,16 @@ class SegmentStore:
             durable.replace(path, record, sole_writer=True, private=True)
             if items is None:
                 path.unlink()
+
+    def mark(self, name: str, *, is_listed: bool) -> None:
+        """Has a note `listed` even after the loss of its folder, or ends that."""
+        path = self.keys_folder / f"{name}.mark"
+        with as_content_error("write a note"):
+            if not is_listed:
+                path.unlink(missing_ok=True)
+            elif not paths.exists(path):
+                make_folder(path.parent)
+                durable.create(path, b"", 0o600)
 
     # Room.
 

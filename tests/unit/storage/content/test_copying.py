@@ -9,7 +9,7 @@ import pytest
 from twinledger.ledger.errors import LedgerError
 from twinledger.storage.content import copying
 from twinledger.storage.content.copying import Folders, back_up, restore
-from twinledger.storage.content.files import seal_record
+from twinledger.storage.content.files import ItemFiles, seal_record
 
 ITEM = Path("a/one.item")
 
@@ -21,6 +21,10 @@ def put(folders: Folders, name: Path = ITEM) -> None:
 
 
 def destroy(folders: Folders) -> None:
+    ItemFiles(*(each / ITEM.parent for each in folders), ITEM.stem).destroy()
+
+
+def lose(folders: Folders) -> None:
     folders.key_of(ITEM).unlink()
     (folders.content / ITEM).unlink()
 
@@ -107,3 +111,12 @@ def test_restoring_an_older_backup_does_not_empty_a_newer_one(store, backup, tmp
     restore(backup, store)
     with pytest.raises(LedgerError, match="BACKUP_INVALID"):
         back_up(store, newer)
+
+
+def test_an_item_that_both_folders_have_lost_stays_in_the_backup(store, backup):
+    whole = files(store)
+    lose(store)
+    back_up(store, backup)
+    assert copying.lost_items(store, backup) == {ITEM}
+    restore(backup, store)
+    assert files(store) == whole
