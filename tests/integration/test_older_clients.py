@@ -13,6 +13,7 @@ import pytest
 from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
+    Cursor,
     Identity,
     LedgerError,
     Permission,
@@ -137,3 +138,19 @@ def test_a_refusal_names_no_hidden_series(with_private_series: TestLedger, monke
     meter = with_private_series.identity("utility/meter")
     with naming("2", monkeypatch, profile=profile, identity=meter) as ledger:
         assert [each.name for each in ledger.twins.get("patient").series] == ["battery"]
+
+
+def test_its_watch_by_prefix_ends_at_the_first_private_sample_of_its_twins(
+    with_private_series: TestLedger, monkeypatch
+):
+    net, writer = with_private_series, with_private_series.client()
+    after = Cursor(writer.twins.create("pump").height, 0)
+    writer.twins.record("patient", {"heart/pulse": [(HOUR_US, 8)]})
+    writer.twins.create("pump-2")
+    writer.twins.create("patient-2")
+    with naming("2", monkeypatch, profile=net.profile_file(), identity=net.identity()) as ledger:
+        assert next(iter(ledger.watch(prefix="pump", after=after))).twin_id == "pump-2"
+        with pytest.raises(LedgerError, match="heart/pulse of patient is a private series"):
+            next(iter(ledger.watch(prefix="pat", after=after)))
+    monkeypatch.undo()
+    writer.submit(operations.bind_series("patient-2", ["x"], ["member:utility"]), certified=True)

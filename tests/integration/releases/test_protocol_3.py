@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cli.user import until
 from tests.support.releases.programs import Program, program
-from twinledger.client import Role, proofs
+from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
 from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
@@ -126,3 +126,14 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
             Site(net, old, tmp_path).bind("pulse")
             until(lambda: "needs protocol 3" in json.dumps(status()), "its refusal")
             assert status()["height"] == height
+
+
+@OF_1_1_0
+def test_it_sets_a_property_once_the_private_series_is_hidden_from_it(site: Site):
+    name = site.net.admit("utility/gateway").name
+    site.net.client().access.revoke(
+        "patient", f"identity:{name}", Permission.READ, path="telemetry"
+    )
+    line = f"twin set patient a=2 --profile {site.net.profile_file(name)}"
+    code, *output = site.old.call("command", line)
+    assert code == 0, output

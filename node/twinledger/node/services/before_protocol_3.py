@@ -20,11 +20,12 @@ from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import operation_messages
 from twinledger.ledger.wire import read_message
 from twinledger.node.calls.readers import check_read
+from twinledger.node.ordering.watchers import Watcher
 from twinledger.node.services.older_clients import refusal
 from twinledger.proofs import claims
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.operations.registry import KINDS
-from twinledger.twins.private.bindings import private_series_key
+from twinledger.twins.private.bindings import PRIVATE_TWINS, private_series_key
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.visibility import Visibility
@@ -94,6 +95,15 @@ def check_twin(visibility: Visibility[ChainReader], twin_id: str) -> None:
     prefix = private_series_key(twin_id, "")
     for key, _ in visibility.state.scan(prefix):
         check_series(visibility, twin_id, key.removeprefix(prefix).decode())
+
+
+def check_watch(visibility: Visibility[ChainReader], watcher: Watcher) -> None:
+    """Ends a watch that would miss the samples of a segment which its caller may read."""
+    for twin_id in watcher.twin_ids:
+        check_twin(visibility, twin_id)
+    if watcher.prefix or not watcher.twin_ids:
+        for key, _ in visibility.state.scan(PRIVATE_TWINS + watcher.prefix.encode()):
+            check_twin(visibility, key.removeprefix(PRIVATE_TWINS).decode())
 
 
 def check_series(visibility: Visibility[ChainReader], twin_id: str, series: str) -> None:

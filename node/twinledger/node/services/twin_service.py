@@ -227,7 +227,7 @@ class TwinService:
         if caller.lacks_protocol_3:
             await self.readers.run(caller.sender, self._check_watched, request.twin_ids, caller)
         with self.watchers.watching(
-            request.twin_ids, request.prefix, segments=request.segments
+            request.twin_ids, request.prefix, segments=request.segments or caller.lacks_protocol_3
         ) as watcher:
             while True:
                 newest = self.notifier.height
@@ -282,7 +282,11 @@ class TwinService:
             lacks_protocol_3 = caller.lacks_protocol_3
             for update, raw in updates:
                 if not update.twin_id:
-                    if may_concern(visibility, watcher, update.operation.commit_segment):
+                    segment = update.operation.commit_segment
+                    concerns = may_concern(visibility, watcher, segment)
+                    if concerns and lacks_protocol_3:
+                        before_protocol_3.check_watch(visibility, watcher)
+                    elif concerns:
                         parts.append(raw)
                     continue
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
