@@ -27,7 +27,12 @@ from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.phrases import moment, name, plural, some
 from twinledger.twins.content.records import Content
 from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.private.collections import first_kept_day, is_holder, named_holders
+from twinledger.twins.private.collections import (
+    EVERY_MEMBER,
+    first_kept_day,
+    is_holder,
+    named_holders,
+)
 from twinledger.v1.content_pb2 import HolderStatement
 
 FIRST_LINE: Final = b"twinledger-erasure/v1\n"
@@ -54,6 +59,7 @@ class Duty(NamedTuple):
         asked: The height of its newest loss; for content, the twin's version. 0 if it lost nothing.
         first_day: The first day that has not expired; 0 if nothing of its own can expire.
         holds: Whether it may still hold a part.
+        is_of_all: Whether every member was a reader, even one that has left and has no duty.
     """
 
     path: str
@@ -62,6 +68,7 @@ class Duty(NamedTuple):
     asked: int
     first_day: int
     holds: bool
+    is_of_all: bool = False
 
     @property
     def is_due(self) -> bool:
@@ -75,11 +82,12 @@ def series_duties(series: PrivateSeries, members: Iterable[str], time_us: int) -
     for collection, terms in {each.collection: each for each in series.bindings}.items():
         bindings = [each for each in series.bindings if each.collection == collection]
         present = (each for each in members if is_holder(terms.readers, each))
+        path, is_of_all = f"telemetry/{series.name}", EVERY_MEMBER in terms.readers
         for member in sorted({*present, *named_holders(terms.readers)}):
             holds = any(each.is_held_by(member) for each in bindings)
             asked = max(each.lost_by(member) for each in bindings)
             first_day = first_kept_day(terms.keep_days, time_us) if holds else 0
-            yield Duty(f"telemetry/{series.name}", member, collection, asked, first_day, holds)
+            yield Duty(path, member, collection, asked, first_day, holds, is_of_all)
 
 
 def encode_erasure(bundles: Sequence[bytes], signed: Signed) -> bytes:
@@ -199,10 +207,11 @@ def _sentences(
     duties: list[Duty],
     confirmed: dict[Duty, Statement | CollectionStatement],
 ) -> Iterator[str]:
+    former = " Some was for all companies: any that has left was not asked, and may still have it."
     yield (
         f"Every company that had to destroy private data of twin {name(twin_id)} at"
         f" {_paths(confirmed)} as of {moment(header.time_us)} (block {header.height}) has confirmed"
-        " that it did."
+        f" that it did.{former if any(each.is_of_all for each in confirmed) else ''}"
     )
     held = {(each.member, each.path) for each in duties if each.holds}
     groups = defaultdict[tuple[str, str], list[Duty]](list)

@@ -2,15 +2,21 @@
 
 import shutil
 from contextlib import closing, contextmanager
+from dataclasses import replace
 
 import pytest
 
 from tests.integration.segments.holding import Ward
 from tests.support.cli.user import until
-from twinledger.client import HolderState, Role, operations
+from twinledger.client import HolderState, Role, operations, proofs
+from twinledger.client.connection.warning import redirected
+from twinledger.client.private_series import transport
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.node.clock import Clock
 from twinledger.node.segments import entries as entries_module
+from twinledger.node.segments.lone_clock import LoneClock
+from twinledger.node.segments.mirrors import Mirrors, MirrorWord
 from twinledger.proofs.erasures import decode_erasure, encode_erasure, verify_erasure
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.leaves import Omission
@@ -267,6 +273,84 @@ def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offlin
             verify_erasure(encode_erasure(bundles, signed | change), chain_id)
     kept = ward.run(ward.node("clinic").confirming._verified_kept(status.collection, "insurer"))
     assert kept.destroyed
+
+
+def test_a_writer_with_old_readers_offers_nothing_to_a_former_one(ward, monkeypatch):
+    segment, asked = ward.segment(10), []
+
+    async def upload(node, *_):
+        asked.append(node.endpoint.node_id)
+        raise LedgerError(Code.CONTENT_DISK_FULL, "")
+
+    unshare(ward)
+    monkeypatch.setattr(transport, "_upload", upload)
+    with refused(Code.COLLECTION_CHANGED):
+        ward.stage(*segment)
+    assert asked == ["clinic-1"]
+
+
+def test_a_leaf_of_a_closed_binding_reaches_and_stays_with_nobody_who_lost_it(ward):
+    unshare(ward)
+    ward.write(10)
+    assert ward.values("insurer") == [10, 12]
+    ward.client.submit(operations.erase_series(ward.twins[1], ["pulse"]))
+    ward.write(20)
+    ward.until_it_has("clinic", [10, 12, 20, 22])
+
+
+def test_a_withheld_segment_does_not_put_the_owners_seal_in_the_place_of_the_others(ward):
+    ward.write(10)
+    ward.client.submit(ward.segment(20)[0])
+    ward.seal(50)
+    ward.review("insurer")
+    assert ward.run(ward.transport("insurer").used_seal(*ward.day, ward.record)) is None
+    reader, start = ward.ledger.client("insurer"), ward.day.day * DAY_US
+    reader.linearize()
+    with redirected(lambda _: None):
+        samples = reader.twins.samples(ward.twins[0], "pulse")
+        proof = reader.prove(proofs.private_series(ward.twins[0], "pulse", start, start + DAY_US))
+    assert (samples.values, len(samples.gaps), proof.series.seals) == ([10], 1, ())
+
+
+def test_an_erasure_destroys_a_damaged_file_and_the_rest_is_fetched_again(ward):
+    ward.write(10)
+    ward.review("insurer")
+    node, [copy] = ward.node("insurer"), ward.copies("insurer")
+    copy.path.write_bytes(copy.path.read_bytes()[:-1])
+    unshare(ward)
+    until(lambda: node.upkeep.erased[ward.day.collection].height, "it has erased")
+    ward.until_it_has("insurer", [10, 12])
+
+
+def test_the_files_of_a_collection_that_the_ledger_lacks_are_destroyed(ward):
+    ward.write(10)
+    node, cut_out = ward.node("clinic"), ward.day._replace(collection="0" * 32)
+    store = node.held.store
+    with store.locked(ward.day):
+        for source, target in zip(store._folders(ward.day), store._folders(cut_out), strict=True):
+            shutil.copytree(source, target)
+    ward.run(node.upkeep.sweep())
+    assert (store.names(cut_out), ward.values("clinic")) == (set(), [10, 11, 12])
+
+
+def test_a_node_that_lost_its_content_still_waits_for_its_mirrors(ward, tmp_path, monkeypatch):
+    node = ward.node("clinic")
+    store = replace(node.held.store, folder=tmp_path / "c", keys_folder=tmp_path / "k")
+    Mirrors(store).add("stopped", "clinic/mirror")
+    shutil.rmtree(store.folder)
+    assert Mirrors(store).words() == {"stopped": MirrorWord()}
+    monkeypatch.setattr(node.held, "mirrors", frozenset({"clinic/unheard"}))
+    ward.client.submit(operations.erase_series(ward.twins[0], ["pulse"]))
+    assert ward.client.content.holders(ward.twins[0])[0].holders[0].state is HolderState.ASKED
+    assert "waits for clinic/unheard" in " ".join(node.warnings())
+
+
+def test_the_only_node_believes_a_leap_of_its_clock_a_day_later(ward, tmp_path):
+    store = replace(ward.node("port").held.store, folder=tmp_path)
+    for day, believed in [(10, 10), (900, 10), (11, 11), (30, 11), (30, 11), (31, 31)]:
+        restarted = LoneClock(store)
+        assert restarted.believed_us(day * DAY_US) == believed * DAY_US
+        restarted.save()
 
 
 def test_one_wrong_clock_lets_nothing_expire():

@@ -14,14 +14,17 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.segments.files import SEAL, SEGMENT, erased_limits
 from twinledger.twins.content.rights import holders_of
 from twinledger.twins.private.collections import EVERY_MEMBER
 from twinledger.twins.private.days import Day, Seal, SegmentEntry, chain_links
+from twinledger.twins.private.keys import key_range, split_key
 from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1.private_series_pb2 import CommitSegment, SealDay
+from twinledger.v1.write_terms_pb2 import GetWriteTermsRequest
 
 _FAULTS_OF_ONE_NODE: Final = RETRYABLE | {
     Code.CONTENT_DAMAGED,
@@ -76,7 +79,26 @@ class SegmentTransport:
             start.start.segment.CopyFrom(operation)
             nodes = await self.nodes_of(readers, timeout_seconds)
         patience = Patience(self._session, timeout_seconds)
-        await self._first(nodes, lambda node: _upload(node, start, source, patience), patience)
+
+        async def upload(node: RemoteNode) -> None:
+            if self._holders.member(node) != self._holders.own:
+                await self._require_current(start.start.segment, timeout_seconds)
+            await _upload(node, start, source, patience)
+
+        await self._first(nodes, upload, patience)
+
+    async def _require_current(self, segment: CommitSegment, seconds: float | None) -> None:
+        """Raises COLLECTION_CHANGED by trusted nodes: a former reader's own would not say so."""
+        request = GetWriteTermsRequest(collections=[segment.collection], since=segment.as_of)
+        first, last = (split_key(key).twin for key in key_range(segment.root))
+
+        async def has_changed(node: RemoteNode, timeout_seconds: float) -> bool:
+            answer = await node.segments.GetWriteTerms(request, timeout=timeout_seconds)
+            return answer.all_changed or any(first <= each <= last for each in answer.changed)
+
+        if any(await trusted_answers(self._session, has_changed, bool.to_bytes, seconds)):
+            detail = f"it was written as of block {segment.as_of}"
+            raise LedgerError(Code.COLLECTION_CHANGED, detail)
 
     async def entries(
         self,

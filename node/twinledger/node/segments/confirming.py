@@ -55,10 +55,14 @@ class Confirming:
         done = self._upkeep.erased.get(name, Erased())
         if not done.covers(due):
             self._upkeep.erase(name)
+        words = await holdings.run(_PARTY, self.mirrors.words)
         mirrors = {
             f"{mirror} ({it.identity})": Erased(it.height, _first_held_day(collection, it.time_us))
-            for mirror, it in (await holdings.run(_PARTY, self.mirrors.words)).items()
+            for mirror, it in words.items()
         }
+        # A named mirror may have samples from a node that this one replaces.
+        unheard = self._held.mirrors - {each.identity for each in words.values()}
+        mirrors |= dict.fromkeys(unheard, Erased(0, _first_held_day(collection, 0)))
         self.late[name] = [mirror for mirror, it in mirrors.items() if not it.covers(due)]
         destroyed, first_day = map(min, zip(due, done, *mirrors.values(), strict=True))
         statement = CollectionStatement(

@@ -2,9 +2,11 @@
 
 A copy is kept only if, under its day's lock, the newest state knows no loss that it was not checked
 for. So an erasure that reads the state and then lists the files misses nothing. A segment is opened
-only for a loss in its range that is newer than itself. All of this blocks.
+only for a loss in its range that is newer than itself; for older ones its keys are read once, when
+it arrives. All of this blocks.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
@@ -13,10 +15,10 @@ from functools import partial
 from twinledger.ledger.content.header import CHUNK_BYTES, in_chunks
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.node.calls.readers import lift_limits
-from twinledger.node.segments.held import HeldSegments
+from twinledger.node.segments.held import HeldSegments, holders
 from twinledger.node.segments.losses import Lost
 from twinledger.storage.content.segment_files import Copy, CopyLabel, DayId
-from twinledger.twins.private.keys import slot_of
+from twinledger.twins.private.keys import key_range, slot_of
 
 
 @dataclass(slots=True)
@@ -52,6 +54,8 @@ class Copies:
             except LedgerError as error:
                 raise LedgerError(Code.CONTENT_MISMATCH, "a file differs from its root") from error
             lacks = -1 if check_later else self._lacking_leaves(copy)
+        if copy.label.as_of and self._has_lost_keys(copy):
+            copy = replace(copy, label=copy.label._replace(as_of=0))
         while True:
             label, present = (
                 copy.label._replace(is_partial=bool(lacks)),
@@ -63,6 +67,23 @@ class Copies:
                 label = _merged(label, present.label)
             if self._keep(replace(copy, label=label._replace(clean=label.as_of)), present):
                 return not lacks
+
+    def _has_lost_keys(self, copy: Copy) -> bool:
+        """Returns whether a segment names a binding that any holder has lost."""
+        held, file = self.held, copy.label.id
+        with held.holdings.chain.snapshot() as state:
+            collection = held.collection(state, file.day.collection)
+            losses = [held.losses.of(state, collection, it) for it in holders(state, collection)]
+        if not (lost := {slot for each in losses for slot in each.slots(file.root)}):
+            return False
+        with suppress_codes(Code.BAD_SEGMENT):
+            opened, slots = held.opened(copy), sorted(lost)
+            return any(
+                bisect_left(slots, slot_of(least)) < bisect_left(slots, greatest + 1)
+                and not lost.isdisjoint(map(slot_of, opened.keys(number)))
+                for number, (least, greatest) in enumerate(key_range(it.node) for it in opened.rows)
+            )
+        return True
 
     def recheck(self, copy: Copy) -> bool:
         """Marks a partial copy as whole if it lacks only what is lost by now; returns if it is."""

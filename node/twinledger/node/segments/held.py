@@ -14,6 +14,7 @@ from twinledger.ledger.state import StateView
 from twinledger.node.calls.readers import check_read
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.segments.entries import Entries
+from twinledger.node.segments.lone_clock import LoneClock
 from twinledger.node.segments.losses import Losses
 from twinledger.segments.files import SEAL, SEGMENT, SegmentFile
 from twinledger.storage.chain.reader import ChainReader
@@ -68,6 +69,7 @@ class HeldSegments:
     holdings: Holdings
     store: SegmentStore
     lists: Entries
+    lone_clock: LoneClock
     mirrors: frozenset[str]
     """The identities that the operator has named as this member's mirrors."""
     lacks: Callable[[DayId, Source | None], None]
@@ -115,8 +117,11 @@ class HeldSegments:
         ]
         best = next((each for each in trusted if self.is_whole(copies[each])), None)
         covered = best.segments if best else 0
-        gap = min((it for it in self.unobtainable.get(its_id, ()) if it > covered), default=INT_MAX)
-        return next((each for each in (*trusted, *copies) if each.segments >= gap), best)
+        lacking = self.unobtainable.get(its_id, frozenset())
+        gap = min((it for it in lacking if it > covered), default=INT_MAX)
+        # Another member's word never stands for a segment that is here.
+        others = [it for it in copies if lacking.issuperset(range(covered + 1, it.segments + 1))]
+        return next((each for each in (*trusted, *others) if each.segments >= gap), best)
 
     def open(self, collection: str, day: int, source: Source) -> OpenFile:
         """Opens a committed file. It may still have leaves that were erased a moment ago.
@@ -133,9 +138,10 @@ class HeldSegments:
 
     def time_us(self) -> int:
         """Returns a time that the clocks of most nodes have reached. Days expire by it."""
-        state = self.holdings.chain
-        reached_us = self.holdings.clock.reached_us(len(load_consortium(state).nodes))
-        return max(state.header(state.applied_height or 0).time_us, reached_us)
+        state, clock = self.holdings.chain, self.holdings.clock
+        if (nodes := len(load_consortium(state).nodes)) == 1:  # its blocks have the same clock
+            return self.lone_clock.believed_us(clock.real_us()) + clock.skipped_us
+        return max(state.header(state.applied_height or 0).time_us, clock.reached_us(nodes))
 
     def require(self, state: ChainReader, day: DayId, member: str = "") -> Collection:
         """Returns a day's collection, if this node and any other named member may have the day.

@@ -15,6 +15,7 @@ from twinledger.node.segments.copies import Copies
 from twinledger.node.segments.entries import Entries
 from twinledger.node.segments.exchange import Exchange
 from twinledger.node.segments.held import HeldSegments, Source
+from twinledger.node.segments.lone_clock import LoneClock
 from twinledger.node.segments.serving import Serving
 from twinledger.node.segments.staging import Staging
 from twinledger.node.segments.upkeep import Upkeep
@@ -36,6 +37,7 @@ class Segments:
             holdings=holdings,
             store=store,
             lists=Entries(store),
+            lone_clock=LoneClock(store),
             mirrors=frozenset(settings.content.mirrors),
             lacks=self._lacks,
         )
@@ -91,9 +93,20 @@ class Segments:
             yield f"Files of private series that are damaged; check this node's disk: {count}."
         if upkeep.unerased:
             yield "This node could not erase private samples. Check the free space of its disks."
+        if self.held.lone_clock.doubted_us and any(it.first_day for it in upkeep.erased.values()):
+            yield (
+                "The date has leapt by more than a day, so no private samples expire for one day."
+                " If this machine's clock is wrong, set it now."
+            )
         for obstacle, count in Counter(upkeep.obstacles.values()).items():
             yield f"Days of private series keep their segments ({count}), because {obstacle.value}."
         for mirror in sorted({it for late in self.confirming.late.values() for it in late}):
+            if " " not in mirror:  # only its identity is known
+                yield (
+                    f"An erasure waits for {mirror}, which has not called this node. Start that"
+                    " mirror; or destroy its files, and remove it from content.mirrors."
+                )
+                continue
             yield (
                 f"The mirror {mirror} has not confirmed an erasure. Start it; or destroy its files,"
                 f" and run `twinledger mirror retire {mirror.split()[0]}`."

@@ -1,7 +1,7 @@
 """The mirrors of this node's member that may have private samples, and how far each has erased.
 
 A mirror is on the disk before it gets its first byte, and stays until an admin retires it. If its
-note is damaged, it has confirmed nothing.
+note is damaged or lost, it has confirmed nothing.
 """
 
 import re
@@ -62,5 +62,6 @@ class Mirrors:
                     Code.BAD_REQUEST, f"retire one of the node's {MIRRORS_MAX} mirrors"
                 )
             if word != self.words().get(name):
+                self._store.mark(f"mirrors/{name}", is_listed=word is not None)
                 self._store.write_note(f"mirrors/{name}", list(word) if word else None)
                 self._words = others | {name: word} if word else others

@@ -41,6 +41,7 @@ from twinledger.twins.private.collections import (
 from twinledger.twins.private.days import DAYS, Day, Seal, SegmentEntry, find_day, split_day_key
 
 _TICK_S: Final = 60.0
+_SWEEP_S: Final = 3_600.0
 _OBTAIN_S: Final = 3.0
 _SCRUB_BYTES_PER_S: Final = 5 << 20
 _BACKLOG_MAX: Final = 8_192
@@ -102,7 +103,7 @@ class Upkeep:
         """Works until it is cancelled."""
         try:
             async with asyncio.TaskGroup() as group:
-                for work in (self._make_passes, self._keep_time, self._scrub):
+                for work in (self._make_passes, self._keep_time, self._scrub, self._sweep):
                     group.create_task(work())
         finally:
             await asyncio.gather(self._files.close(), self._reviews.close(), self._erasures.close())
@@ -226,6 +227,7 @@ class Upkeep:
 
     async def _start_due_work(self) -> None:
         now_us = await self._holdings.run(_ALL, self._held.time_us)
+        await self._holdings.run(_ALL, self._held.lone_clock.save)
         if now_us // DAY_US != self._ticked_us // DAY_US:
             for collection in self.erased:
                 self.erase(collection)
@@ -405,6 +407,26 @@ class Upkeep:
         self._suspect.discard(day)
 
     # Destroying.
+
+    async def _sweep(self) -> None:
+        while True:
+            await asyncio.sleep(_SWEEP_S)  # first, so that a mistaken recovery can be undone
+            if await succeeds(self.sweep()):
+                return
+
+    async def sweep(self) -> None:
+        """Destroys the collections that a recovery has cut out. No erasure could name them."""
+        holdings, store = self._holdings, self._held.store
+
+        def destroy(day: DayId) -> None:
+            with store.locked(day):
+                if find_collection(holdings.chain, day.collection) is None:
+                    store.destroy_day(day)
+
+        for name in set(await holdings.run(_ALL, store.collections)) - self.erased.keys():
+            for day in await holdings.run(_ALL, store.days, name):
+                await holdings.fresh()
+                await holdings.run(_ALL, destroy, day)
 
     def due(self, name: str, member: str, state: ChainReader) -> Erased:
         """Returns how far a member must have erased a collection, in a thread."""

@@ -17,6 +17,7 @@ from twinledger.proofs.checking.reads import checked_part
 from twinledger.proofs.checking.series import Records, day_contents, disclosed_spans
 from twinledger.proofs.claims import PartProof, SeriesClaim
 from twinledger.proofs.series.gaps import Gap, merged
+from twinledger.proofs.series.result import SealWord
 from twinledger.proofs.series.scope import Scope, Span
 from twinledger.segments.leaves import Leaf
 from twinledger.segments.merging import CorrectedHour, corrected
@@ -31,6 +32,8 @@ class SeveralSeries(NamedTuple):
 
     hours: list[tuple[str, CorrectedHour]]
     gaps: tuple[Gap, ...]
+    seals: tuple[SealWord, ...]
+    leaves: dict[int, dict[int, list[Leaf]]]
 
 
 def records_in(twin: PartProof) -> list[PrivateSeries]:
@@ -59,8 +62,14 @@ def read_several(claim: SeriesClaim, head: Checkpoint | None) -> SeveralSeries:
         it.slot: (records[split_key(it.slot).series].name, it.binding.from_us) for it in spans
     }
     leaves = defaultdict[tuple[int, int, str, int], list[Leaf]](list)
-    for content in day_contents(claim, state, scope, spans, gaps):
+    contents = [*day_contents(claim, state, scope, spans, gaps)]
+    for content in contents:
         gaps += content.gaps
         for key in sorted(content.leaves):
             leaves[content.day, key & PART_MASK, *groups[slot_of(key)]] += content.leaves[key]
-    return SeveralSeries([(it[2], corrected(leaves[it])) for it in sorted(leaves)], merged(gaps))
+    return SeveralSeries(
+        [(it[2], corrected(leaves[it])) for it in sorted(leaves)],
+        merged(gaps),
+        tuple([each for day in contents for each in day.seals]),
+        {each.day: each.leaves for each in contents},
+    )

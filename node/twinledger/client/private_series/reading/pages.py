@@ -41,6 +41,21 @@ def require(condition: object, fault: str) -> None:
         raise LedgerError(Code.ANSWER_UNPROVEN, fault)
 
 
+def keep_own_word(calls: HolderCalls, node: RemoteNode, page: Page, own: list[Page]) -> None:
+    """Notes the own node's page, and refuses another that puts an unconfirmed seal in its place.
+
+    Or an owner could have any seal believed, by committing a segment that never arrives.
+    """
+    member = calls.session.identity.member if calls.session.identity else ""
+    if calls.is_own(node):
+        own.append(page)
+        return
+    for each in own:
+        days = {it.day for it in each.seals} | {day for day, it in each.leaves.items() if it}
+        others = (it for it in page.seals if member not in it.vouchers and it not in each.seals)
+        require(days.isdisjoint(it.day for it in others), f"{member} has not confirmed its seal")
+
+
 async def page_request(
     calls: HolderCalls, question: Question, min_height: int = 0
 ) -> tuple[Any, Checkpoint | None]:
@@ -96,7 +111,9 @@ class SeriesPages:
         while from_us < to_us:
             scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
             try:
-                page, end_us = await self.calls.best(readers, partial(self._page, check, scope, []))
+                page, end_us = await self.calls.best(
+                    readers, partial(self._page, check, scope, ([], []))
+                )
             except LedgerError as error:
                 if error.code in TOO_LARGE and (hours := (scope.to_us - from_us) // HOUR_US // 2):
                     continue
@@ -115,11 +132,12 @@ class SeriesPages:
         self,
         check: _Check[Page],
         scope: Scope,
-        earlier: list[SeriesClaim],
+        answered: tuple[list[SeriesClaim], list[Page]],
         node: RemoteNode,
         seconds: float,
     ) -> tuple[tuple[Page, int], int]:
-        """Returns a node's page, completed from the `earlier` holders', and how much it lacks."""
+        """Returns a node's page, completed from the earlier holders', and how much it lacks."""
+        earlier, own = answered
         if earlier:
             scope = Scope(scope.from_us, earlier[-1].to_us, earlier[-1].detail)
         claim, head = await self._claim(scope, node, seconds)
@@ -127,6 +145,7 @@ class SeriesPages:
             claim = _joined(claim, earlier[-1])
         page = await asyncio.to_thread(check, claim, head)
         require(not getattr(page, "public", 0), "it has public totals that were not asked for")
+        keep_own_word(self.calls, node, page, own)
         earlier.append(claim)
         is_own = self.calls.is_own(node)
         gaps = [it for it in page.gaps if it.is_makers_word]

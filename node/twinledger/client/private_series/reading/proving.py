@@ -5,8 +5,10 @@ from collections.abc import Awaitable, Callable
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.private_series.reading.answers import warn_of_gaps
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.pages import keep_own_word
 from twinledger.client.proofs import Proof, Question
 from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.series.result import ProvenSeries
 from twinledger.twins.private.collections import EVERY_MEMBER
 
 
@@ -14,9 +16,12 @@ async def from_holders(
     calls: HolderCalls, question: Question, attempt: Callable[[RemoteNode, float], Awaitable[Proof]]
 ) -> Proof:
     """Returns the own node's proof unless that misses bytes, and else the one that lacks least."""
+    own = list[ProvenSeries]()
 
     async def ranked(node: RemoteNode, seconds: float) -> tuple[Proof, int]:
         proof = await attempt(node, seconds)
+        if proof.series:
+            keep_own_word(calls, node, proof.series, own)
         gaps = [each for each in proof.series.gaps if each.is_makers_word] if proof.series else []
         if calls.is_own(node) and all(each.kind is not GapKind.MISSING for each in gaps):
             return proof, 0
