@@ -146,6 +146,8 @@ class Delivery(Courier):
         has_more = await self._send_public(ledger, rows, is_backlog=is_backlog)
         for privacy, own in private.items():
             await self._send_private(privacy, own)
+        if not self._store.status.waiting:  # an erasure can end the waiting too
+            self._problems.resolve(_HELD)
         return has_more
 
     async def _send_public(self, ledger: Ledger, rows: list[Row], *, is_backlog: bool) -> bool:

@@ -8,6 +8,7 @@ import threading
 import webbrowser
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -15,8 +16,15 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_json, print_json_line, print_table, wants_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_json_line,
+    print_table,
+    print_warnings,
+    wants_json,
+)
 from twinledger.demos import STORIES
+from twinledger.files.extras import missing_extra
 from twinledger.ledger.catalogue.steps import Step
 
 
@@ -100,6 +108,8 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[s
             else:
                 print_ending(ending)
             if explore and not ending.failures:
+                if story.preview:
+                    print_warnings(_lacks_of_explorer())
                 _explore(f"{devnet.mirror.url()}{ending.view}")
         keep = kept is not None or bool(ending.failures)
     except KeyboardInterrupt:
@@ -125,3 +135,11 @@ def _explore(url: str) -> None:
         # Some browsers return only when their window is closed.
         threading.Thread(target=webbrowser.open, args=[url], daemon=True).start()
         threading.Event().wait()
+
+
+def _lacks_of_explorer() -> list[str]:
+    """Says what to install if the mirror cannot read private series, as after the quickstart."""
+    if find_spec("duckdb"):
+        return []
+    error = missing_extra("mirror", ModuleNotFoundError(name="duckdb"))
+    return [f"the explorer cannot show twins with private series. {error}"]

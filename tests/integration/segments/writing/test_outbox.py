@@ -101,9 +101,12 @@ def test_a_holder_that_is_away_delays_only_its_own_series(site, clinic, twin, de
 
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH), op.bind_series(twin, ["heat"], BOTH[:1]))
     monkeypatch.setattr(SegmentTransport, "stage", away_at_first)
-    now = site.now
-    status, _ = deliver(Reading(twin, "pulse", now, 1), Reading(twin, "heat", now, 2.0))
+    now, problems = site.now, []
+    status, _ = deliver(
+        Reading(twin, "pulse", now, 1), Reading(twin, "heat", now, 2.0), on_problem=problems.append
+    )
     assert (status.recorded, tried) == (2, [BOTH, BOTH[:1], BOTH])
+    assert [each.ended for each in problems if each.code is Code.HOLDER_REFUSED] == [False, True]
 
 
 @pytest.mark.parametrize("has_arrived", [True, False])
