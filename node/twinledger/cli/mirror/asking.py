@@ -2,8 +2,9 @@
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
@@ -15,24 +16,30 @@ from twinledger.client.internal.connection import warn
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.reading.view import View
+from twinledger.mirror.lake.engine import missing_library
+from twinledger.mirror.lake.manifest import Head, Manifest, lake_errors
+from twinledger.mirror.lake.snapshot import Lake, Snapshot
+from twinledger.mirror.reading.view import LakeAccess, View
 
 Answer = TypeVar("Answer")
 Arguments = ParamSpec("Arguments")
 
 _NODE_SECONDS_MAX: Final = 5.0
+_LAKE_SECONDS_MAX: Final = 10.0
 _POLL_SECONDS: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
 class MirrorReader:
-    """A mirror's database, as one identity may read it."""
+    """A mirror's database and lake, as one identity may read it."""
 
     database: Database
-    identity: str
+    identity: IdentityName
+    lake: Lake
 
     def ask(
         self,
@@ -42,12 +49,33 @@ class MirrorReader:
         **kwargs: Arguments.kwargs,
     ) -> Answer:
         """Returns ``query(view, *args, **kwargs)``, like `Mirror.ask`, and prints its warnings."""
-        with self.database.reading(None) as snapshot:  # these queries limit their own work
+        # These queries limit their own work.
+        with self.database.reading(None) as snapshot, ExitStack() as stack:
             view = View.open(snapshot, self.identity, time.time_ns() // 1_000)
+            if view.has_private_series:
+                member = self._lake_head().member or member_of(self.identity)
+                access = LakeAccess(member, partial(self._open_lake, stack), not missing_library())
+                view = replace(view, lake_access=access)
             answer = query(view, *args, **kwargs)
         if not wants_json():  # there they are a part of the answer
             warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))
         return answer
+
+    def _lake_head(self) -> Head:
+        """A lake that cannot be opened fails only the questions that need it."""
+        folder = self.lake.folder
+        with suppress(LedgerError), lake_errors(folder), closing(Manifest(folder)) as manifest:
+            return manifest.head
+        return Head()
+
+    def _open_lake(self, stack: ExitStack, view: View) -> Snapshot:
+        """Waits a while for the segments of a view's height. The rest are among the gaps."""
+        deadline = time.monotonic() + _LAKE_SECONDS_MAX
+        while self._lake_head().height < view.height:
+            if read_running(self.lake.folder.parent) is None or time.monotonic() > deadline:
+                break
+            time.sleep(_POLL_SECONDS)
+        return stack.enter_context(self.lake.snapshot(view.connection, view.visibility.time_us))
 
 
 @contextmanager
@@ -59,7 +87,8 @@ def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader
     with closing(Database.open(files.database)) as database:
         _require_mirror(database, files, connection)
         print_warnings(_await_mirror(database, files, connection))
-        yield MirrorReader(database, identity.name)
+        with closing(Lake(database, files.folder)) as lake:
+            yield MirrorReader(database, identity.name, lake)
 
 
 def _require_mirror(database: Database, files: Files, connection: Connection) -> None:

@@ -5,7 +5,6 @@ import logging
 import time
 from contextlib import suppress
 from dataclasses import replace
-from importlib.util import find_spec
 from typing import Final, NoReturn
 
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
@@ -18,6 +17,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.lake import messages
+from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.manifest import Head, lake_errors
 from twinledger.mirror.lake.messages import Call, News, Reply, Start, framed
 from twinledger.mirror.lake.node_calls import NodeCalls
@@ -84,9 +84,8 @@ class PrivateSamples:
         return rate, time.thread_time() - began_s
 
     async def _supervise(self, rate: float) -> NoReturn:
-        for library in ("duckdb", "pyarrow"):
-            if find_spec(library) is None:
-                raise missing_extra("mirror", ModuleNotFoundError(name=library))
+        if library := missing_library():
+            raise missing_extra("mirror", ModuleNotFoundError(name=library))
         follower = self._follower
         name = await asyncio.to_thread(messages.mirror_name, self._lake.folder.parent)
         calls = NodeCalls(follower.ledger, lambda: follower.progress.caught_up, name, rate)

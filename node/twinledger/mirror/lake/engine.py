@@ -4,6 +4,8 @@ import glob
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from functools import cache
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,6 +21,12 @@ _SETTINGS: Final[dict[str, Any]] = {
     "temp_directory": "",
     "enable_external_file_cache": False,
 }
+
+
+@cache
+def missing_library() -> str | None:
+    """Returns a library that a lake needs and that is not installed, as with `mirror-core`."""
+    return next((each for each in ("duckdb", "pyarrow") if find_spec(each) is None), None)
 
 
 class Engine:

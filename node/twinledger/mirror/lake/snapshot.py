@@ -22,11 +22,13 @@ from sqlalchemy import Connection
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database, refuse_when_late
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
 from twinledger.mirror.lake.holding import is_on_chain, lost_slots
+from twinledger.mirror.lake.integrity import Integrity
 from twinledger.mirror.lake.manifest import (
     FOLDER_NAME,
     OF_DAY,
@@ -38,6 +40,7 @@ from twinledger.mirror.lake.manifest import (
     lake_errors,
 )
 from twinledger.mirror.lake.statements import among
+from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import find_collection, first_kept_day
@@ -73,10 +76,15 @@ class Snapshot:
     """
 
     def __init__(
-        self, manifest: Manifest, engine: Engine, connection: Connection, now_us: int
+        self,
+        manifest: Manifest,
+        engine: Engine,
+        integrity: Integrity,
+        connection: Connection,
+        now_us: int,
     ) -> None:
         self._manifest, self._engine, self._connection = manifest, engine, connection
-        self._state, self._now_us = StoredState(connection), now_us
+        self._state, self._now_us, self._integrity = StoredState(connection), now_us, integrity
         self.version, self.height, _, _, self._member = manifest.head
         self._collection = cache(partial(find_collection, self._state))
         self._binding = cache(partial(find_binding, self._state))
@@ -164,16 +172,28 @@ class Snapshot:
         return self._entry(DayId(named[2].collection, time_us // DAY_US), segment).origin
 
     def omissions(
-        self, collection: str, slots: Slots, from_us: int = 0, to_us: int = INT_MAX
+        self,
+        collection: str,
+        slots: Slots,
+        from_us: int = 0,
+        to_us: int = INT_MAX,
+        *,
+        heights: range | None = None,
     ) -> list[tuple[int, Omission]]:
-        """Returns the first 1,000 refused or missing parts that could matter, with their days."""
+        """Returns the refused or missing parts that could matter, with their days.
+
+        Beyond the first 1,000, one part stands for all of a day that have one author and code.
+        """
         wanted, result = _ascending(slots), list[tuple[int, Omission]]()
         first, last = (wanted[0], wanted[-1] | PART_MASK) if wanted else (0, INT_MAX)
         days = max(from_us // DAY_US, self._first_day(collection)), (to_us - 1) // DAY_US
+        near = f"""FROM omissions o WHERE collection = ? AND day BETWEEN ? AND ?
+            AND last_key >= {first:d} AND first_key <= {last:d}"""
+        if heights is not None:
+            near += f""" AND (SELECT height FROM segments WHERE collection = o.collection
+                AND day = o.day AND number = segment) BETWEEN {heights[0]} AND {heights[-1]}"""
         for row in self._manifest.stream(
-            "SELECT * FROM omissions WHERE collection = ? AND day BETWEEN ? AND ? "
-            "AND last_key >= ? AND first_key <= ? ORDER BY day, segment",
-            *(collection, *days, first, last),
+            f"SELECT * {near} ORDER BY day, segment", collection, *days
         ):
             refuse_when_late(self._connection)
             day, it = row[1], Omission(*row[2:])._replace(hours=row[-1] & ALL_HOURS)
@@ -181,8 +201,32 @@ class Snapshot:
             if is_near and it.hours & _hours(day, from_us, to_us):
                 result.append((day, it))
                 if len(result) == _LISTED_MAX:
-                    break
+                    query = f"""SELECT day, max(segment), author, code, min(first_key),
+                        max(last_key), {ALL_HOURS} {near} GROUP BY day, author, code"""
+                    rest = self._manifest.run(query, collection, day, days[1])
+                    return result + [(each[0], Omission(*each[1:])) for each in rest]
         return result
+
+    def doubts(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> Iterator[Gap]:
+        """Yields the days taken from a seal that is disputed, or is only other members' word."""
+        for day, number, is_foreign in self._manifest.run(
+            "SELECT day, source_seal, is_foreign FROM days WHERE collection = ? "
+            "AND day BETWEEN ? AND ? AND source_seal AND (is_foreign OR dispute != '')",
+            *(
+                collection,
+                max(from_us // DAY_US, self._first_day(collection)),
+                (to_us - 1) // DAY_US,
+            ),
+        ):
+            refuse_when_late(self._connection)
+            record = find_day(self._state, collection, day)
+            seals = record.seals if record else ()
+            vouchers = {name for it in seals if it.number == number for name in it.vouchers}
+            if is_foreign and self._member not in vouchers:
+                yield Gap.of_hours(GapKind.UNCONFIRMED, day, ALL_HOURS)
+            for name in sorted({name for it in seals for name in it.disputed}):
+                if member_of(name) not in vouchers:
+                    yield Gap.of_hours(GapKind.DISPUTED, day, ALL_HOURS, name)
 
     def pending(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> dict[int, int]:
         """Returns for each day how many committed segments the lake has yet to look at."""
@@ -240,6 +284,9 @@ class Snapshot:
     def _scan(
         self, kind: Kind, files: list[File], slots: list[int] | None, condition: str = "true"
     ) -> str:
+        for file in files:
+            refuse_when_late(self._connection)
+            self._integrity.require(file)
         collections = {each.collection for each in files}
         if hidden := sorted(slot for each in collections for slot in self._hidden_in(each)):
             condition += f" AND NOT {among('slot', hidden)}"
@@ -271,6 +318,7 @@ class Lake:
         self.head = Head()
         self._database = database
         self._engine = Engine(self.folder, _THREADS)
+        self._integrity = Integrity(self.folder)
         self._changed = asyncio.Event()
 
     @contextmanager
@@ -287,7 +335,7 @@ class Lake:
                     if not is_on_chain(newer, manifest.head):
                         detail = "its private samples are not yet compared with its blocks"
                         raise LedgerError(Code.MIRROR_NOT_READY, detail)
-            yield Snapshot(manifest, self._engine, connection, now_us)
+            yield Snapshot(manifest, self._engine, self._integrity, connection, now_us)
 
     async def wait_beyond(self, version: int) -> int:
         """Waits until the lake has a greater version, and returns that."""

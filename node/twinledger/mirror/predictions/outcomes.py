@@ -10,8 +10,10 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import samples
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.fleet import Counted
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
@@ -41,6 +43,9 @@ class Outcomes(NamedTuple):
     def gaps(self, period: Period) -> tuple[Gap, ...] | None:
         """Returns what the reader lacks of a period; None if that is all of it."""
         if self.is_visible:
+            bound = bindings.find(self.view, self.twin_id, SERIES_PREFIX + self.series)
+            if bound and bindings.needs_extra(self.view, bound.bindings):
+                return gaps.of_series(self.view, bound, period)
             with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
                 return samples.gaps_in(self.view, self.twin_id, SERIES_PREFIX + self.series, period)
         return None

@@ -114,6 +114,8 @@ def _gap_in_series(series: ProvenSeries, value: Value) -> str:
             sources.append((each.time_us, each.old, None))
             sources += [] if each.withdrawn else [(each.time_us, each.new, correction.origin)]
     origins = [by for us, it, by in sources if us == value.time_us and same(it, value.value)]
+    if origins and any(each.kind is GapKind.DISPUTED for each in series.gaps):
+        return "that the members agree: the seal of its day is disputed"
     if origins and series.gaps:
         return "all of its hour, so there may be a correction"
     if value.origin in origins:

@@ -11,9 +11,10 @@ from typing import Any, Final, Generic, TypeVar
 
 from twinledger.client import Cursor, TwinPolicy, TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import name_entry, names_entry
 from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.proofs.series.gaps import Gap
+from twinledger.proofs.series.gaps import DOUBTS, Gap
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
@@ -179,6 +180,18 @@ class PrivateSummary:
     def key(self) -> str:
         """Its key among the parts of the twin."""
         return SERIES_PREFIX + self.name
+
+    @property
+    def needs_extra(self) -> bool:
+        """Whether the mirror lacks the libraries to give you samples that you may read."""
+        return any(each.code == Code.MISSING_EXTRA.value for each in self.gaps)
+
+    def doubt(self, last: Value | None) -> str | None:
+        """Returns why its last sample may be another, or None."""
+        later = [
+            it for it in self.gaps if it.kind in DOUBTS and (not last or last.time_us < it.to_us)
+        ]
+        return later[-1].sentence if later else None
 
     def to_json(self) -> Any:
         """Returns its JSON form."""

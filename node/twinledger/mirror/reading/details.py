@@ -243,6 +243,8 @@ def last_sample_warnings(
     period = latest.until(moment)
     for each in () if has_value else series:
         by_kind = {gap.kind: gap for gap in gaps.of_series(view, each, period)}
+        if bindings.needs_extra(view, each.bindings):
+            raise gaps.extra_needed()
         if GapKind.MISSING in by_kind:
             raise LedgerError(Code.CONTENT_UNAVAILABLE, by_kind[GapKind.MISSING].sentence[:-1])
         if GapKind.EXPIRED in by_kind or any(gaps.overlaps(it, period) for it in each.hidden):

@@ -15,6 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.snapshot import Snapshot
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import LakeAccess, View
@@ -76,6 +77,7 @@ class Mirror:
         self.now_us = now_us
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
         self._closed = False
+        self._stalled_height: int | None = None
         self.member = member_of(follower.identity)
         turns = partial(ConcurrencyLimiter, own_member=self.member)
         self._threads = turns("questions", THREADS, THREADS - 1)
@@ -122,7 +124,8 @@ class Mirror:
 
         def answer() -> Answer:
             with self.database.reading() as connection, ExitStack() as stack:
-                lake = LakeAccess(self.member, partial(self._open_lake, loop, stack))
+                opening = partial(self._open_lake, loop, stack)
+                lake = LakeAccess(self.member, opening, not missing_library())
                 view = View.open(connection, identity, self.now_us(), lake)
                 return query(view if height is None else view.at(height), *args, **kwargs)
 
@@ -136,12 +139,17 @@ class Mirror:
         return await asyncio.shield(running)
 
     def _open_lake(self, loop: asyncio.AbstractEventLoop, stack: ExitStack, view: View) -> Snapshot:
-        """Opens the lake in a query's thread. A segment comes a moment after its block."""
+        """Opens the lake in a query's thread. A segment comes a moment after its block.
+
+        Once the lake stands still, queries wait no more: they would take all threads.
+        """
         lake = self.follower.lake
-        if lake.head.height < view.height and not self._closed:
+        height = lake.head.height
+        if height < view.height and height != self._stalled_height and not self._closed:
             waiting = asyncio.run_coroutine_threadsafe(lake.wait_for_height(view.height), loop)
             wait([waiting], LAKE_WAIT_S)
-            waiting.cancel()
+            if waiting.cancel():
+                self._stalled_height = height
         return stack.enter_context(lake.snapshot(view.connection, view.visibility.time_us))
 
     @asynccontextmanager

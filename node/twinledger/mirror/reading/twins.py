@@ -74,6 +74,9 @@ def page(
     notes += tuple(warnings.of_bare_columns(view, where, () if shows_units else columns))
     if is_file:
         notes = (*dict.fromkeys((*notes, *warnings.of_private_columns(view, where, columns))),)
+    elif view.has_private_series:
+        doubts = warnings.of_last_samples(view, [each.id for each in items], columns)
+        notes = (*dict.fromkeys((*notes, *doubts)),)
     return replace(paging.page(items, last), warnings=(*notes, *_earlier_unit(view, items)))
 
 

@@ -38,10 +38,14 @@ class Budget:
 
 
 class LakeAccess(NamedTuple):
-    """The member whose private samples a mirror holds, and how a query opens them."""
+    """The member whose private samples a mirror holds, and how a query opens them.
+
+    Unless the lake `is_installed`, nothing is readable, and answers say what to install.
+    """
 
     member: str
     open: Callable[["View"], Snapshot]
+    is_installed: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
-from twinledger.mirror.reading import operand_checks
+from twinledger.mirror.reading import operand_checks, path_values
 from twinledger.mirror.reading.facets import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
@@ -193,6 +193,13 @@ def of_private_columns(view: View, where: Filter, paths: Iterable[str]) -> Itera
     """Yields the warnings about private series for a file, which cannot mark its empty cells."""
     for path in paths:
         yield from _of_private_series(_scope(view, where), path)
+
+
+def of_last_samples(view: View, twin_ids: Sequence[str], paths: Iterable[str]) -> Iterator[str]:
+    """Yields why the private values in some rows and columns may not be the last."""
+    for path in paths:
+        if series := path_values.private_series(view, twin_ids, path):
+            yield from gaps.fleet_warnings(latest.doubts(Moment.of(view), series))
 
 
 def _of_private_series(scope: Selection, path: str) -> Iterator[str]:

@@ -314,6 +314,7 @@ class _SecondReplay(_Replay):
             return
         private = [it for each in timelines for it in self._private(each.twin_id, each.keys)]
         if any(self._as_recorded or gaps.is_closed(view, each, period) for each in private):
+            report.blind_notes = gaps.extra_warnings(view)
             report.blind += 1
             return
         report.private += bool(private)

@@ -32,6 +32,7 @@ class Report:
         private: Those with a private input, which were replayed as if the rule could see it.
         blind: Those with a private input that were left out.
         lacking: Those of `private` whose samples have gaps.
+        blind_notes: Why the mirror has none of their samples, if that is its own lack.
         cut_at: Where the work ran out; empty if it did not.
     """
 
@@ -53,6 +54,7 @@ class Report:
     private: int = 0
     blind: int = 0
     lacking: int = 0
+    blind_notes: tuple[str, ...] = ()
     cut_at: str = ""
 
     def trial(self, text: str, since_us: int, until_us: int | None, height: int) -> Trial:
@@ -177,6 +179,7 @@ class Report:
                 f"Left out {plural(self.blind, 'twin')} with a private series among the inputs."
                 " Rules cannot see private samples."
             )
+            yield from self.blind_notes
         if self.lacking:
             yield f"The private samples of {plural(self.lacking, 'twin')} have gaps in this period."
         if self.often_related:

@@ -155,15 +155,14 @@ class Shells:
         for key, series in private.items():
             if key not in values and (path := path_of(key)):
                 element = elements.of_value(None, *part_at(parts, series.name))
-                yield path, element.described(elements.extensions(key=key, private="true"))
+                marks = elements.extensions(key=key, private="true", gap=series.doubt(None))
+                yield path, element.described(marks)
         for key, value in values.items():
             if path := path_of(key):
                 element = elements.of_value(value.value, *part_at(parts, value.path))
-                mark = "true" if key in private else None
-                yield (
-                    path,
-                    element.described(_source(key, value.time_us, value.origin, private=mark)),
-                )
+                mark, gap = ("true", private[key].doubt(value)) if key in private else (None, None)
+                marks = _source(key, value.time_us, value.origin, private=mark, gap=gap)
+                yield path, element.described(marks)
         for content in twin.contents:
             if not content.erased and (path := path_of(content.path)):
                 name = content.path.partition("/")[2]

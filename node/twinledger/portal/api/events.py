@@ -186,7 +186,9 @@ class _Stream:
                 silence_s = sent_s + HEARTBEAT_S - time.monotonic()
                 await self._wait_beyond(batch.end.cursor.height, silence_s)
             try:
-                batch = await self._read(batch.end)
+                previous, batch = batch.end, await self._read(batch.end)
+                if self.private and batch.end == previous and not batch.complete:
+                    await asyncio.sleep(_RETRY_S)  # the lake is behind
             except LedgerError as error:
                 # Stay open while waiting helps: a browser never reconnects after a status of 503.
                 if not CATALOGUE[error.code].waiting_helps:

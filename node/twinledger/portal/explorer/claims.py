@@ -43,6 +43,12 @@ class Checked(NamedTuple):
     remark: str = ""
     gap: str = ""
 
+    def with_own_gaps(self) -> "Checked":
+        """Returns it with a `gap` if the proof itself is incomplete, whatever the page claims."""
+        if self.gap or self.proof.proven.is_complete:
+            return self
+        return self._replace(gap="all of a private series: a part is lacking or disputed")
+
 
 class Claim(NamedTuple):
     """Something on a page that can be proven.

@@ -94,7 +94,7 @@ def _failure(claim: Claim, error: LedgerError) -> None:
 
 
 def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> None:
-    proven = checked.proof.proven
+    proven, checked = checked.proof.proven, checked.with_own_gaps()
     with elements.line(classes="apart"):
         Tag("h2", *(("attention", "Proven in part") if checked.gap else ("proven", "Proven")))
         with elements.note("checked "):

@@ -1,8 +1,8 @@
 """Reads the events after a position, with the queries and the rights of REST.
 
 A transaction makes one event of all its updates, or several if they are large, and then one for
-each alarm, transfer, approval and proposal in its receipt. An event's id depends only on its
-position in the chain and on the webhook's name, so it outlasts a rebuild or a change of mirror.
+each alarm, transfer, segment, approval and proposal in its receipt. An event's id depends only on
+its position in the chain and on the webhook's name, so it outlasts a rebuild or a change of mirror.
 An event that has lost a part, and a piece of one that the receiver found too large, have other ids
 than the whole: a receiver that skips repeats would otherwise skip what it has never seen.
 """
@@ -31,10 +31,11 @@ from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.webhooks import lost_rights, transfers
+from twinledger.portal.webhooks import lost_rights, private_samples, transfers
 from twinledger.portal.webhooks.lost_rights import Entitled, Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.portal.webhooks.spans import WHOLE_TRANSACTION, Debt, Gap, Position, Span, Split
+from twinledger.queries.segment_notices import may_commit_segments
 
 _NOTICE: Final = WHOLE_TRANSACTION - 1
 """The part of the notice that events of its transaction are skipped."""
@@ -229,6 +230,7 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
     events = [
         *_of_updates(hook, updates, span, incomplete),
         *_of_transfers(view, hook, cursor, end),
+        *_of_segments(view, hook, cursor, end),
         *decisions,
         *_notices(view, losses, span),
     ]
@@ -338,6 +340,22 @@ def _of_transfers(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterat
                 yield _Event(position, "twin.transferred", data, {}, twins=[each.twin_id])
 
 
+def _of_segments(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
+    if not view.has_private_series or Kind.UPDATES not in hook.entry.events:
+        return
+    query = _after(cursor).add_columns(_TRANSACTIONS.receipt)
+    committing = [
+        Cursor(height, index)
+        for rows in streamed(view.connection, query.where(_TRANSACTIONS.height <= end.height))
+        for height, index, raw in rows
+        if may_commit_segments(raw) and Receipt.decode(raw).committed
+    ]
+    for at in (each for each in committing if each <= end):
+        for index, segment in private_samples.segments_in(view, at).items():
+            data = partial(private_samples.notice, hook, at, segment)
+            yield _Event(Position(at.height, at.index, index + 1), private_samples.TYPE, data, {})
+
+
 def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
     wanted = hook.entry.events
     if Kind.APPROVALS not in wanted and Kind.PROPOSALS not in wanted:
@@ -435,6 +453,8 @@ def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
         return False
     if kind is Kind.APPROVALS:
         return hook.is_for(data.twins)
+    if event.type == private_samples.TYPE and data["twin"]:
+        return hook.is_for([data["twin"]])
     return all(hook.is_for([each]) for each in event.twins)
 
 

@@ -32,8 +32,12 @@ class GapKind(StrEnum):
     """The answer rests on a seal of a day whose sealing a member disputes."""
     PUBLIC = "public"
     """A proof does not list the samples from before the series was private."""
+    UNCONFIRMED = "unconfirmed"
+    """A mirror has taken the day from a seal for which only other members vouch."""
 
 
+DOUBTS: Final = (GapKind.MISSING, GapKind.REFUSED, GapKind.DISPUTED, GapKind.UNCONFIRMED)
+"""The kinds that come from a fault, and not from the terms of a series."""
 _SENTENCES: Final = {
     GapKind.PRIVATE: "Any samples {when} that are for other readers are left out",
     GapKind.ERASED: "Samples {when} were erased, if there were any",
@@ -42,7 +46,11 @@ _SENTENCES: Final = {
     GapKind.REFUSED: "Data{sent} was refused ({code}), and may hold samples or corrections {when}",
     GapKind.DISPUTED: "The seal of the samples {when} is DISPUTED by {author}",
     GapKind.PUBLIC: "Any samples {when} that were recorded in public are not listed",
+    GapKind.UNCONFIRMED: "The samples {when} rest on a seal for which only other members vouch",
 }
+NEEDS_EXTRA: Final = (
+    "this mirror keeps no private samples until its operator installs the extra `mirror`"
+)
 
 
 @frozen
@@ -54,7 +62,7 @@ class Gap:
         from_us: The beginning of the period, microseconds since 1970.
         to_us: Its end, which is excluded.
         author: Who sent what is missing or refused, or who disputes; else empty.
-        code: The error code of a refusal; else empty.
+        code: The error code of a refusal, or MISSING_EXTRA from a mirror; else empty.
         is_makers_word: Whether only the maker of a proof says that this is the reason.
     """
 
@@ -74,7 +82,10 @@ class Gap:
     @property
     def sentence(self) -> str:
         """What is lacking, in plain words."""
-        text = _SENTENCES[self.kind].format(
+        text = _SENTENCES[self.kind]
+        if self.kind is GapKind.MISSING and self.code == Code.MISSING_EXTRA.value:
+            text = "Any samples {when} are left out: " + NEEDS_EXTRA
+        text = text.format(
             when=f"dated from {moment(self.from_us)} until before {moment(self.to_us)}",
             sent=f" that {name(self.author)} sent" if self.author else "",
             author=name(self.author),

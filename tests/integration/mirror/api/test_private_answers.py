@@ -100,3 +100,13 @@ def test_a_stream_has_new_samples_and_a_correction_through_rest(rig: Rig):
     assert first.data["private"][0]["values"] == [58.5]
     assert second.data["private"][0]["corrections"] == rig.get("/corrections", "nurse")["items"]
     assert rig.get("/twins/bob/values/pulse", "nurse", proof="true")["value"] == 85.5
+
+
+def test_a_lake_that_stands_still_holds_up_only_one_query(rig: Rig, monkeypatch):
+    lake, waits = rig.mirror.follower.lake, []
+    monkeypatch.setattr(lake, "note", lambda _: None)
+    monkeypatch.setattr(lake, "head", lake.head._replace(height=1))
+    monkeypatch.setattr("twinledger.mirror.reading.mirror.wait", lambda *it: waits.append(it))
+    for _ in range(3):
+        rig.get("/twins/ann", "nurse")
+    assert len(waits) == 1

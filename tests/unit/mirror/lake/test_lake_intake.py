@@ -240,6 +240,7 @@ def test_a_day_with_a_damaged_file_is_taken_again(site, owner, finder):
     with pytest.raises(LedgerError) as refusal:
         owner.values()
     assert refusal.value.code is Code.DATABASE_DAMAGED
+    (owner.lake.folder / "suspect").unlink()
     owner.keeper.close()
     assert len(check_lake(*where, repairs=finder == "check")) == 1
     if finder == "erasure":
@@ -247,3 +248,19 @@ def test_a_day_with_a_damaged_file_is_taken_again(site, owner, finder):
     owner.start()
     owner.catch_up()
     assert (owner.values(site.a), check_lake(*where)) == ([1.0], [])
+
+
+@pytest.mark.parametrize("finder", ["query", "totals"])
+def test_a_changed_file_that_still_parses_reaches_no_answer(site, owner, finder):
+    site.record({site.a: [(T, 1.0)]})
+    owner.catch_up()
+    assert owner.values() == [1.0]
+    path = next(owner.lake.folder.glob("*/samples*"))
+    table = parquet.ParquetFile(path).read()
+    parquet.write_table(table.set_column(6, "number", [[9.0]]), path)
+    if finder == "query":
+        with pytest.raises(LedgerError, match="not as it was written"):
+            owner.values()
+    owner.catch_up(HOUR_US * (finder == "totals"))
+    with owner.snapshot() as lake:
+        assert lake.rows(f"SELECT sum FROM {lake.totals(None)}") == [(1.0,)]

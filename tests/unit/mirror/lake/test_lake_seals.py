@@ -11,6 +11,8 @@ from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.lake.keeping import keeper, sealing
 from twinledger.mirror.lake.report import warnings_of
+from twinledger.mirror.reading.series import samples
+from twinledger.mirror.reading.view import LakeAccess, View
 from twinledger.segments.files import SEAL, SegmentFile, pack
 from twinledger.segments.leaves import Leaf, Omission
 from twinledger.segments.merging import seal_leaves
@@ -173,3 +175,21 @@ def test_a_rebuilt_mirror_seals_late_segments_together_with_its_last_seal(site, 
     rebuilt.seal_now()
     reader.catch_up()
     assert (rebuilt.values(), site.seals[-1].segments, answers(site)) == ([2.0, 3.0], 3, CONFIRMED)
+
+
+def test_answers_say_that_a_day_rests_on_the_word_of_others(site, owner, reader):
+    def gaps(kept):
+        with kept.snapshot() as lake, site.mirrored.database.reading(None) as connection:
+            access = LakeAccess(kept.manifest.head.member, lambda _: lake)
+            view = View.open(connection, kept.who.identity, kept.now_us(), access)
+            return [each.kind for each in samples.page(view, "pump", "a").gaps]
+
+    root = site.record({site.a: [(T, 1.0)]})
+    owner.copies[root] = reader.copies[root] = None
+    forge(site, [Leaf(site.a, [T], [9.0], [1])])
+    for kept in (owner, reader):
+        kept.catch_up()
+    assert (gaps(owner), gaps(reader)) == ([], ["unconfirmed"])
+    site.lake("with the segment", MAKER).catch_up()
+    owner.catch_up()
+    assert (gaps(owner), gaps(reader)) == (["disputed"], ["disputed", "unconfirmed"])

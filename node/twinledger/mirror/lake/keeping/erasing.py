@@ -36,10 +36,11 @@ def erase_hidden(work: Work) -> None:
 def _erase_in(work: Work, file: File, slots: list[int]) -> None:
     store = work.store
     near = slots[bisect_left(slots, file.first_slot) : bisect_right(slots, file.last_slot)]
+    if not near:
+        return
+    store.require_intact(file)
     query = f"SELECT 1 FROM {store.scan(Kind(file.kind), [file], among('slot', near))} LIMIT 1"
-    if near:
-        store.require_intact(file)
-    if near and store.rows(query):
+    if store.rows(query):
         erased = ints(near)
         kept = (it.filter(pc.invert(pc.is_in(it["slot"], erased))) for it in store.read([file]))
         new = store.rewrite(file, kept)

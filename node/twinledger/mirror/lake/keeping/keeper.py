@@ -69,6 +69,7 @@ class Keeper:
     def step(self) -> bool:
         """Does some work, and returns whether more may be ready at once."""
         work, is_busy = self.work, False
+        work.store.check_suspect()
         try:
             if self._is_astray or work.store.to_retake:
                 self._start_over()

@@ -8,7 +8,7 @@ import logging
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import chain, count, groupby, islice
+from itertools import chain, count, filterfalse, groupby, islice
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,8 +16,10 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from twinledger.files import platform
+from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
+from twinledger.mirror.lake.integrity import Integrity
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, merged, pc
 from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged, hash_of
 
@@ -50,6 +52,7 @@ class Store:
         self.pinned: set[int] = set()
         self.to_retake: set[DayId] = set()
         self._engine = Engine(folder, threads=1, megabytes=2_000)
+        self._integrity = Integrity(folder)
         self._created: set[Path] = set()
         self._dropped: set[Path] = set()
         last = self.manifest.value("SELECT max(id) FROM files") or 0
@@ -142,6 +145,13 @@ class Store:
             self.to_retake.add(file.at)
             raise damaged(self.folder, f"{file.name} is not as it was written")
 
+    def check_suspect(self) -> None:
+        """Has a day taken again in which a query has found a changed file."""
+        if file_id := self._integrity.take_suspect():
+            for file in self.manifest.files("id = ?", file_id):
+                with suppress(LedgerError):
+                    self.require_intact(file)
+
     def read(self, files: Iterable[File]) -> Iterator[pa.Table]:
         """Yields the rows of files in small tables. No damage passes into a new file or a seal."""
         for file in files:
@@ -164,7 +174,10 @@ class Store:
             self.pinned -= runs.keys()
 
     def scan(self, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
-        """Returns the query for the rows of some files."""
+        """Returns the query for the rows of some files. No damage passes into totals."""
+        files = list(files)
+        for file in filterfalse(self._integrity.is_intact, files):
+            self.require_intact(file)
         return statements.scan(self.folder, kind, files, condition)
 
     def rows(self, query: str) -> list[Any]:

@@ -116,7 +116,9 @@ def page(
     if name and twin_id and private and not items and gaps.is_closed(view, private[0], period):
         raise gaps.refusal(view, private[0], period)
     lacking = gaps.of_fleet(view, private, period)
-    notes = gaps.fleet_warnings(lacking) + (() if twin_id else (_ONLY_FOR_READERS,))
+    notes = gaps.fleet_warnings(lacking) + (
+        () if twin_id else (_ONLY_FOR_READERS, *gaps.extra_warnings(view))
+    )
     return replace(paging.page(items, last), warnings=notes, gaps=merged(lacking))
 
 

@@ -8,6 +8,7 @@ from twinledger.client import Cursor
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database import values
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import corrections
@@ -54,10 +55,17 @@ class PrivateUpdate:
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
     """Yields which private series a stream of some twins, or of all, leaves out."""
     series = [each for twin_id in twin_ids for each in bindings.of_twin(view, twin_id)]
+    if is_wanted:
+        _require_lake(view, series)
     if not is_wanted and (series if twin_ids else view.has_private_series):
         yield "Private samples are left out. Their readers get them with twin= and private=true."
     elif closed := {f"{each.key} of {each.twin_id}" for each in series if each.hidden}:
         yield f"Private samples that are for other readers are left out: {some_of(closed)}."
+
+
+def _require_lake(view: View, series: Sequence[Bound]) -> None:
+    if any(bindings.needs_extra(view, each.bindings) for each in series):
+        raise gaps.extra_needed()
 
 
 def after(
@@ -66,10 +74,11 @@ def after(
     """Returns the updates after one cursor up to another, or up to an earlier one, and that cursor.
 
     Raises:
-        LedgerError: ANSWER_TOO_LARGE.
+        LedgerError: ANSWER_TOO_LARGE or MISSING_EXTRA.
     """
-    series = [it for each in {*twin_ids} for it in bindings.of_twin(view, each) if it.readable]
-    if not series:
+    every = [it for each in {*twin_ids} for it in bindings.of_twin(view, each)]
+    _require_lake(view, every)
+    if not (series := [each for each in every if each.readable]):
         return [], end
     previous = start.height if start.index == WHOLE_BLOCK else start.height - 1
     height = min(end.height, view.lake.height)
@@ -104,6 +113,11 @@ def _of_blocks(view: View, series: list[Bound], previous: int) -> list[PrivateUp
         own.values.append(values.sample_of(row.number, row.json))
     for _, each in reversed(changed):
         update(each.series, each.origin).corrections.append(corrections.of_private(view, each))
-    for bound, origin, gap in gaps.omitted(view, series):
+    for bound, origin, gap in gaps.omitted(view, series, range(previous + 1, view.height + 1)):
         update(bound, origin).gaps.append(gap)
+    doubted = {it: gaps.doubted_days(view, by_number[it]) for it in {key[2] for key in updates}}
+    for (*_, number), own in updates.items():
+        if doubted[number]:
+            days = {it // DAY_US for it in (*own.times_us, *(c.time_us for c in own.corrections))}
+            own.gaps.extend(it for it in doubted[number] if it.from_us // DAY_US in days)
     return [updates[key] for key in sorted(updates)]

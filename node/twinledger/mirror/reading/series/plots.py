@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Select, select
 
 from twinledger.inputs.units import SAME, conversion
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
@@ -121,7 +121,7 @@ def plot_or_gaps(
     try:
         return plot(view, twin_id, key, from_us=from_us, to_us=to_us, zone=zone)
     except LedgerError as error:
-        if series is None or error.code not in (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
+        if series is None or error.code not in gaps.REFUSALS:
             raise
     lacking = gaps.of_series(view, series, period)
     return Plot(

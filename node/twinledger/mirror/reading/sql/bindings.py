@@ -168,6 +168,18 @@ def is_private(view: View, twin_id: Sql, key: str) -> Sql:
     return _series_record(view, twin_id, key).is_not(None) if may_be_private(view, key) else false()
 
 
+def lacks_lake(view: View) -> bool:
+    """Returns whether the mirror lacks the libraries for private samples."""
+    return view.lake_access is not None and not view.lake_access.is_installed
+
+
+def needs_extra(view: View, bindings: Iterable[SeriesBinding]) -> bool:
+    """Returns whether only those libraries keep one of some bindings from the reader."""
+    if (lake := view.lake_access) is None or lake.is_installed:
+        return False
+    return any(_is_due(view, lake.member, each) for each in bindings)
+
+
 def _access(
     view: View, bindings: tuple[SeriesBinding, ...]
 ) -> tuple[tuple[SeriesBinding, ...], tuple[int, ...]]:
@@ -175,8 +187,12 @@ def _access(
     return begun, tuple(
         position
         for position, each in enumerate(begun)
-        if lake and each.is_read_by(view.reader) and each.is_held_by(lake.member)
+        if lake and lake.is_installed and _is_due(view, lake.member, each)
     )
+
+
+def _is_due(view: View, member: str, binding: SeriesBinding) -> bool:
+    return binding.is_read_by(view.reader) and binding.is_held_by(member)
 
 
 def _twin_number(raw: bytes) -> Any:

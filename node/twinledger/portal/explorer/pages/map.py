@@ -318,6 +318,7 @@ class _TwinCard:
             elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
         if value is None and twin.private_series:
             elements.note("It has private readings, but no number that you can see.")
+            elements.warnings([*filter(None, (it.doubt(None) for it in twin.private_series))][:1])
             return
         if value is None:
             elements.note("It had no numbers at this time." if at else "It has no numbers.")

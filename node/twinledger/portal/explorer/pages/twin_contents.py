@@ -112,6 +112,8 @@ def _for_readers(readers: Sequence[str]) -> str:
 
 def absence(series: PrivateSummary) -> str:
     """Returns the words in place of the last sample of a private series."""
+    if series.needs_extra:
+        return "needs the extra `mirror`"
     if not series.readable:
         return "erased" if series.erased else "private"
     return "no reading that you can see" if series.gaps else "no reading yet"
@@ -122,7 +124,7 @@ def series_audience(series: PrivateSummary) -> None:
     if series.readers:
         kept = f", kept for {phrases.plural(series.keep_days, 'day')}" if series.keep_days else ""
         elements.note(_for_readers(series.readers) + kept)
-    if series.readable and series.gaps:
+    if (series.readable or series.needs_extra) and series.gaps:
         with elements.details(phrases.plural(len(series.gaps), "gap")):
             for each in gaps.warnings(series.gaps[::-1]):
                 elements.line(each, "note attention")

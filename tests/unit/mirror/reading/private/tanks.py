@@ -24,6 +24,8 @@ def where(text: str):
 class Site(Correcting):
     """The mirror is the utility's."""
 
+    is_installed = True
+
     def __init__(self, url: str | Path, folder: Path) -> None:
         super().__init__(url)
         self.upgrade(3)
@@ -42,7 +44,9 @@ class Site(Correcting):
         now_us = self.chain.now_us
         with self.database.reading(None) as connection, ExitStack() as stack:
             snapshot = self.kept.lake.snapshot(connection, now_us)
-            access = LakeAccess("utility", lambda _: stack.enter_context(snapshot))
+            access = LakeAccess(
+                "utility", lambda _: stack.enter_context(snapshot), self.is_installed
+            )
             view = View.open(connection, by, now_us, access)
             return question(view if at is None else view.at(at), *args, **kwargs)
 

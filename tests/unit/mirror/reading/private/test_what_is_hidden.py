@@ -5,13 +5,15 @@ import pytest
 from tests.support.execution.chain import key_proof, signer
 from tests.support.ledger.refusals import refused
 from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
+from twinledger.cli.mirror.asking import MirrorReader
 from twinledger.client import Cursor
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
-from twinledger.mirror.reading import details, twins
+from twinledger.mirror.lake import snapshot
+from twinledger.mirror.reading import details, facets, twins
 from twinledger.mirror.reading.series import corrections, live, ranking, samples, totals
 from twinledger.mirror.reading.series.past_values import value_at
 from twinledger.mirror.trials.checking import check
@@ -189,3 +191,53 @@ def test_a_public_page_has_no_value_of_a_series_that_became_private(site):
     settings = PublicSettings.new(bytes(32), "utility").changed(publications=[publication])
     pages = [repr(site.ask(public_content, settings, each)) for each in ("open", "tank")]
     assert ("value=10.0" in pages[0], "value=None" in pages[1]) == (True, True)
+
+
+def test_a_command_reads_the_lake_with_its_user_s_rights(site, monkeypatch):
+    monkeypatch.setattr("twinledger.cli.mirror.asking.wants_json", lambda: True)
+    own, other = (
+        MirrorReader(site.database, it, site.kept.lake) for it in ("utility/admin", OTHER)
+    )
+    assert [each.ask(try_rule, RULE, since_us=T0).count for each in (own, other)] == [1, 0]
+
+
+def test_a_mirror_without_the_libraries_says_what_to_install(site, monkeypatch):
+    monkeypatch.delattr(snapshot.Snapshot, "rows")
+    site.is_installed = False
+    require_refusals(site, Code.MISSING_EXTRA, "tank")
+    require_refusals(site, Code.SERIES_IS_PRIVATE, "tank", by=OTHER)
+    for answer in (
+        site.ask(twins.get, "tank"),
+        site.ask(twins.page, columns=["level"]),
+        site.ask(twins.page, where("level.gt=0")),
+        site.ask(samples.page, "tank", "level"),
+        site.ask(ranking.rank, "level"),
+        site.ask(corrections.page),
+        site.ask(try_rule, RULE, since_us=T0),
+    ):
+        assert "installs the extra `mirror`" in str(to_json(answer))
+    assert site.ask(facets.span)
+    with refused(Code.MISSING_EXTRA):
+        site.ask(live.after, ["tank"], Cursor(0, WHOLE_BLOCK), Cursor(site.height, WHOLE_BLOCK))
+
+
+def test_many_old_gaps_hide_no_new_one(site, monkeypatch):
+    monkeypatch.setattr(snapshot, "_LISTED_MAX", 1)
+    for slot, time_us in (
+        (site.slot("tank"), T0),
+        (site.bind("vat"), T0),
+        (site.slot("tank"), T0 + DAY_US),
+    ):
+        site.kept.copies[site.files.record({slot: [(time_us, 5.0)]})] = None
+    site.kept.catch_up()
+    assert site.ask(samples.page, "tank", "level").gaps[-1].to_us > T0 + DAY_US
+    assert "vat: Data" in str(site.ask(ranking.rank, "level").warnings)
+    ends = (Cursor(site.height - each, WHOLE_BLOCK) for each in (1, 0))
+    (update,), _ = site.ask(live.after, ["tank"], *ends)
+    assert update.gaps[0].from_us == T0 + DAY_US
+
+
+def test_a_column_warns_that_its_value_may_not_be_the_last(site):
+    site.kept.copies[site.files.record({site.slot("tank"): [(T0 + HOUR_US, 5.0)]})] = None
+    site.kept.catch_up()
+    assert "tank: Data" in str(site.ask(twins.page, columns=["level"]).warnings)

@@ -34,7 +34,7 @@ class Correction(NamedTuple):
 
 def corrected(view: View, period: Period) -> list[Bound]:
     """Returns the series that have readable corrections in a period."""
-    if not (view.has_private_series and view.lake_access):
+    if not (view.has_private_series and view.lake_access) or bindings.lacks_lake(view):
         return []
     table = view.lake.corrections(None, *in_calendar(period), height=view.height)
     query = f"SELECT DISTINCT target_slot FROM {table} WHERE target_slot IS NOT NULL"

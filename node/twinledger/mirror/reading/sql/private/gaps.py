@@ -10,16 +10,17 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import first_few
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import Bound, lacks_lake, needs_extra
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import in_calendar
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import Gap, GapKind, merged, omission_gap
+from twinledger.proofs.series.gaps import NEEDS_EXTRA, Gap, GapKind, merged, omission_gap
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import find_collection, first_kept_day
 from twinledger.twins.private.keys import ALL_HOURS, slot_of
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX, Origin
 
+REFUSALS: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED, Code.MISSING_EXTRA)
 _NAMED_MAX: Final = 10
 
 
@@ -62,6 +63,9 @@ def _by_terms(
         return "", None
     from_us = max(binding.from_us, record.first_day * DAY_US)
     to_us = min(binding.to_us, (record.first_day + record.day_bits.bit_length()) * DAY_US)
+    if needs_extra(view, [binding]):
+        lacking = Gap(GapKind.MISSING, from_us, to_us, code=Code.MISSING_EXTRA.value)
+        return "", _within(lacking, period)
     if not is_readable:
         kind = GapKind.ERASED if binding.erased else GapKind.PRIVATE
         return "", _within(Gap(kind, from_us, to_us), period)
@@ -78,19 +82,41 @@ def _in_lake(
     }
     for gap, first, last in ranges:
         yield gap, slots[bisect_left(slots, first) : bisect_left(slots, last + 1)]
+    for gap in view.lake.doubts(collection, *period):
+        yield gap, slots
     if view.lake.height < view.height:
         for day in view.lake.pending(collection, *period):
             yield Gap.of_hours(GapKind.MISSING, day, ALL_HOURS), slots
 
 
-def omitted(view: View, series: Collection[Bound]) -> Iterator[tuple[Bound, Origin, Gap]]:
-    """Yields the missing and refused parts of a few series, each with its transaction."""
+def omitted(
+    view: View, series: Collection[Bound], heights: range
+) -> Iterator[tuple[Bound, Origin, Gap]]:
+    """Yields what some blocks lack of a few series, each part with its transaction."""
     for each in series:
         for position in each.readable:
             slot, collection = each.slot(position), each.bindings[position].collection
-            for day, it in view.lake.omissions(collection, [slot]):
+            for day, it in view.lake.omissions(collection, [slot], heights=heights):
                 origin = view.lake.origin(slot, day * DAY_US, it.segment)
                 yield each, origin, omission_gap(it, day, ALL_HOURS)
+
+
+def doubted_days(view: View, series: Bound) -> list[Gap]:
+    """Returns the days of a series that rest on a disputed or unconfirmed seal."""
+    collections = {series.bindings[position].collection for position in series.readable}
+    return [gap for each in sorted(collections) for gap in view.lake.doubts(each)]
+
+
+def extra_warnings(view: View) -> tuple[str, ...]:
+    """Returns the warning of a mirror without a lake, for an answer about no certain series."""
+    is_due = view.has_private_series and lacks_lake(view)
+    return (f"{NEEDS_EXTRA.capitalize()}.",) if is_due else ()
+
+
+def extra_needed() -> LedgerError:
+    """Returns the refusal of a mirror that lacks the libraries for private samples."""
+    remedy = "Ask its operator, to whom the mirror's status shows the command. Or ask a node."
+    return LedgerError(Code.MISSING_EXTRA, NEEDS_EXTRA, next_step=remedy)
 
 
 def _within(gap: Gap, period: Period) -> Gap | None:
@@ -117,10 +143,12 @@ def is_closed(view: View, series: Bound, period: Period) -> bool:
 
 
 def refusal(view: View, series: Bound, period: Period) -> LedgerError:
-    """Returns why the reader gets nothing of a period: SERIES_IS_PRIVATE or SERIES_ERASED."""
+    """Returns why the reader gets nothing of a period, with one of the `REFUSALS`."""
     subject = f"{series.key} of {series.twin_id}"
     near = [each for each in series.bindings if overlaps(each, period)] or series.bindings
     closed = [each for each in series.hidden if each in near and not each.erased]
+    if needs_extra(view, closed):
+        return extra_needed()
     if any(each.is_read_by(view.reader) for each in closed):
         subject += "; this mirror's member is no reader, so ask a mirror of your own"
     return LedgerError(Code.SERIES_IS_PRIVATE if closed else Code.SERIES_ERASED, subject)

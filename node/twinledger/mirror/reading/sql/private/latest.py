@@ -21,7 +21,7 @@ from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.fleet import RECENCY, SERIES
 from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.proofs.series.gaps import DOUBTS, Gap
 from twinledger.twins.private.keys import SERIES_SHIFT
 
 
@@ -75,12 +75,12 @@ def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us:
 
 
 def doubts(moment: Moment, series: Collection[Bound]) -> dict[Gap, set[str]]:
-    """Returns the missing and refused parts that could hold later samples, with their twins."""
+    """Returns the gaps that put a last sample in doubt, with their twins."""
     last, result = rows(moment, series), {}
     times = {it.twin_id: last[it.number].time_us if it.number in last else 0 for it in series}
     period = Period(min(times.values(), default=0), until(moment).to_us)
     for gap, twin_ids in gaps.of_fleet(moment.view, series, period).items():
-        if gap.kind in (GapKind.MISSING, GapKind.REFUSED):
+        if gap.kind in DOUBTS:
             result[gap] = {each for each in twin_ids if times[each] < gap.to_us}
     return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
 
