@@ -88,7 +88,7 @@ def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader
         _require_mirror(database, files, connection)
         print_warnings(_await_mirror(database, files, connection))
         with closing(Lake(database, files.folder)) as lake:
-            yield MirrorReader(database, identity.name, lake)
+            yield MirrorReader(database, IdentityName(identity.name), lake)
 
 
 def _require_mirror(database: Database, files: Files, connection: Connection) -> None:

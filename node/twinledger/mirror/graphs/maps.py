@@ -21,6 +21,7 @@ from twinledger.mirror.reading import facets, twins, warnings
 from twinledger.mirror.reading.answers import Quantity, Span
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.series import units
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.view import View
 
 DOTS_MAX: Final = 1_000
@@ -101,7 +102,7 @@ class Scale:
     Attributes:
         quantity: Its unit is that of most values. The others are converted to it.
         is_whole: Whether all values are whole numbers without a unit, as years are.
-        warnings: Which values cannot be converted.
+        warnings: Which values cannot be converted, or may not be the last.
     """
 
     quantity: Quantity
@@ -154,7 +155,7 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
         tuple(sorted(colours, key=lambda each: each.key)),
         span,
         bool(where.retired),
-        warnings.of_filter(view, where, is_empty=not total),
+        warnings.of_filter(view, where, is_empty=not total) + gaps.extra_warnings(view),
     )
 
 
@@ -295,7 +296,8 @@ def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | 
     seen = sorted(min(max(x, -_LARGEST), _LARGEST) for x in figures if x is not None) or [0.0]
     is_whole = not unit and all(x.is_integer() and abs(x) < _WHOLE_MAX for x in seen)
     low, high = _round_ends(seen, is_whole=is_whole)
-    return Scale(replace(quantity, unit=unit), low, high, is_whole, (*_unit_warnings(used, unit),))
+    notes = *_unit_warnings(used, unit), *warnings.of_last_samples(view, twin_ids, [quantity.key])
+    return Scale(replace(quantity, unit=unit), low, high, is_whole, notes)
 
 
 def _unit_warnings(used: Collection[str], unit: str) -> Iterator[str]:

@@ -85,7 +85,7 @@ class Snapshot:
     ) -> None:
         self._manifest, self._engine, self._connection = manifest, engine, connection
         self._state, self._now_us, self._integrity = StoredState(connection), now_us, integrity
-        self.version, self.height, _, _, self._member = manifest.head
+        self.version, self.height, self._block_height, _, self._member = manifest.head
         self._collection = cache(partial(find_collection, self._state))
         self._binding = cache(partial(find_binding, self._state))
         self._entry = cache(manifest.entry)
@@ -251,9 +251,23 @@ class Snapshot:
         return [Arrival(it[0], it[1], it[2], SegmentEntry.decode(*it[3:])) for it in rows]
 
     @cached_property
+    def _database_height(self) -> int | None:
+        height: int | None = self._connection.exec_driver_sql("SELECT height FROM mirror").scalar()
+        return height
+
+    @property
     def _is_behind(self) -> bool:
-        height = self._connection.exec_driver_sql("SELECT height FROM mirror").scalar()
-        return height is None or self.height < height
+        return self._database_height is None or self.height < self._database_height
+
+    def _require_held(self, slots: list[int]) -> None:
+        """Raises if a block that the database's snapshot lacks has taken one of some slots away."""
+        if self._block_height > (self._database_height or 0):
+            query = """SELECT slot FROM hidden WHERE slot BETWEEN ? AND ?
+                AND collection IN (SELECT collection FROM collections)"""
+            if any(
+                _meets(slots, it, it) for (it,) in self._manifest.run(query, slots[0], slots[-1])
+            ):
+                raise LedgerError(Code.MIRROR_NOT_READY, "a series was erased during this query")
 
     def _first_day(self, collection: str) -> int:
         record = self._collection(collection)
@@ -273,6 +287,7 @@ class Snapshot:
         # A correction can be in a later binding of its sample's series.
         mask = -1 << SERIES_SHIFT if kind is Kind.CORRECTIONS else -1
         if slots:
+            self._require_held(slots)
             condition += f" AND last_slot >= {slots[0]} AND first_slot & {mask} <= {slots[-1]}"
         return [
             each

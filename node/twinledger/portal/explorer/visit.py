@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
 from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
@@ -18,6 +19,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.mirror.reading.series import live
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.explorer import elements, words
@@ -150,6 +152,20 @@ class Visit:
     def follow(self, reload: Callable[[], Awaitable[object]]) -> None:
         """Calls a function from now on whenever the mirror has new blocks or another state."""
         self._live.append(reload)
+
+    async def after_loss(
+        self, series: list[tuple[str, str]], react: Callable[[], Awaitable[object]]
+    ) -> None:
+        """Calls a function once, when the principal loses private samples of some twins' keys."""
+
+        async def look() -> None:
+            with suppress(LedgerError):  # the next block brings another look
+                if before - await self.ask(live.readable_slots, series):
+                    self._live = [each for each in self._live if each is not look]
+                    await react()
+
+        if before := await self.ask(live.readable_slots, series):
+            self.follow(look)
 
     async def refresh(self) -> None:
         """Reloads all that follows the mirror, after the user's own change."""

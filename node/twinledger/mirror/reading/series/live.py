@@ -1,6 +1,6 @@
 """What new blocks added to the private series of some twins, for live streams."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -61,6 +61,11 @@ def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterato
         yield "Private samples are left out. Their readers get them with twin= and private=true."
     elif closed := {f"{each.key} of {each.twin_id}" for each in series if each.hidden}:
         yield f"Private samples that are for other readers are left out: {some_of(closed)}."
+
+
+def readable_slots(view: View, series: Iterable[tuple[str, str]]) -> set[int]:
+    """Returns what the reader may read of some twins' keys. It shrinks with each loss."""
+    return {*bindings.slots_of(filter(None, (bindings.find(view, *each) for each in series)))}
 
 
 def _require_lake(view: View, series: Sequence[Bound]) -> None:

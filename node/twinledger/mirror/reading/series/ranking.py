@@ -148,6 +148,7 @@ def _answer(
     private.among(each.twin_id for each in order.entries).load_details(period)
     lacking = gaps.of_fleet(view, private.series.values(), period)
     warnings = order.warnings + gaps.fleet_warnings(lacking)
+    warnings += gaps.extra_warnings(view) if private.series and not lacking else ()
     ranked = tuple(_ranked(view, period, each) for each in order.entries)
     named = {each.unit for each in ranked} - {""} or {unit}
     common = "" if len(named) > 1 else min(named)

@@ -251,9 +251,14 @@ async def show(visit: Visit) -> None:
     query = await _query(visit, quantities)
     with form:
         _choices(visit, query, quantities)
-    await Region(
-        "the comparison", lambda: _rank(visit, query), lambda each: _draw(visit, query, each)
-    ).reload()
+
+    async def load() -> _Answer:
+        answer = await _rank(visit, query)
+        await visit.after_loss([(each.id, each.key) for each in answer.ranked], region.reload)
+        return answer
+
+    region: Region[_Answer] = Region("the comparison", load, lambda it: _draw(visit, query, it))
+    await region.reload()
 
 
 def _choices(visit: Visit, query: _Query, quantities: list[_Choice]) -> None:

@@ -241,3 +241,15 @@ def test_a_column_warns_that_its_value_may_not_be_the_last(site):
     site.kept.copies[site.files.record({site.slot("tank"): [(T0 + HOUR_US, 5.0)]})] = None
     site.kept.catch_up()
     assert "tank: Data" in str(site.ask(twins.page, columns=["level"]).warnings)
+
+
+def test_a_query_that_an_erasure_overtakes_fails_and_is_not_empty(site):
+    def overtaken(view):
+        assert live.readable_slots(view, [("tank", "telemetry/level")])
+        site.run(op.erase_series("tank", ["level"]))
+        site.kept.catch_up()
+        return samples.page(view, "tank", "level")
+
+    with refused(Code.MIRROR_NOT_READY):
+        site.ask(overtaken)
+    assert not site.ask(live.readable_slots, [("tank", "telemetry/level")])
