@@ -7,10 +7,11 @@ from dataclasses import replace
 import pytest
 
 from tests.integration.segments.holding import Ward
-from tests.support.cli.user import until
+from tests.support.cli.user import User, until
 from twinledger.client import HolderState, Role, operations, proofs
 from twinledger.client.connection.warning import redirected
 from twinledger.client.private_series import transport
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.node.clock import Clock
@@ -252,8 +253,8 @@ def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offlin
     status = ward.client.content.holders(twin, "pulse")[0]
     early = status.holders[1]
     assert (early.state, early.statement.late_mirrors) == (HolderState.ASKED, 1)
-    assert "mirror retire gone" in " ".join(ward.node("insurer").warnings())
-    ward.run(ward.transport("insurer").confirm("gone", retired=True))
+    warned = " ".join(ward.node("insurer").warnings())
+    User().follow(Step.RETIRE_MIRROR, warned, profile=ward.ledger.profile_file("insurer"))
     assert all(each.settled for each in content.holders(twin, wait=True))
     proof, chain_id = content.prove_erasure(twin), ward.client.chain_id
     text = " ".join(verify_erasure(proof.raw, chain_id).overview)

@@ -69,6 +69,7 @@ class Step(Enum):
     RESTORE_PAGE = "publish withdraw --twin TWIN --undo --profile PROFILE"
     PRINT_LABEL = "twin qr TWIN --profile PROFILE"
     RUN_MIRROR = "mirror run --dir FOLDER --profile PROFILE"
+    RETIRE_MIRROR = "mirror retire NAME --profile PROFILE"
     LIST_SET_ASIDE = "mirror webhook list --dir FOLDER"
     RESUME_WEBHOOK = "mirror webhook resume WEBHOOK --dir FOLDER"
 
@@ -169,7 +170,12 @@ class Step(Enum):
         return self.inline()
 
 
-_ADVISED_BY_NODES: Final = (Step.CALL_FOR_LEADER, Step.ROTATE_CERTIFICATE, Step.SUBMIT_EVIDENCE)
+_ADVISED_BY_NODES: Final = (
+    Step.CALL_FOR_LEADER,
+    Step.ROTATE_CERTIFICATE,
+    Step.SUBMIT_EVIDENCE,
+    Step.RETIRE_MIRROR,
+)
 _PLAIN_VALUE: Final = "[A-Za-z0-9][A-Za-z0-9_./-]*"
 _ADVICE_OR_BACKTICK: Final = lazy_pattern(
     "|".join([*(PLACEHOLDER.sub(_PLAIN_VALUE, step.inline()) for step in _ADVISED_BY_NODES), "`"])

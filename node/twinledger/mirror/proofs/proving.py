@@ -114,17 +114,6 @@ async def prove_totals(
     return await _prove(mirror, identity, _totals, twin_id, series, from_us, to_us, hourly)
 
 
-async def prove_series(
-    mirror: Mirror, identity: str, twin_id: str, series: str, from_us: int, to_us: int, detail: str
-) -> Proof:
-    """Returns the proof of a private series, as far as the identity is one of its readers."""
-
-    def plan(view: View) -> list[Attempt]:
-        return [series_attempt(view, twin_id, series, Scope(from_us, to_us, detail), view.height)]
-
-    return await _prove(mirror, identity, plan)
-
-
 async def prove_transaction(mirror: Mirror, identity: str, transaction_id: bytes) -> Proof:
     """Returns the proof of a transaction and its outcome, or raises TRANSACTION_NOT_FOUND."""
     return await _prove(mirror, identity, _transaction, transaction_id)

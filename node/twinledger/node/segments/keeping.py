@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.content.channels import HolderChannels
 from twinledger.node.content.holdings import Holdings
@@ -109,7 +110,7 @@ class Segments:
                 continue
             yield (
                 f"The mirror {mirror} has not confirmed an erasure. Start it; or destroy its files,"
-                f" and run `twinledger mirror retire {mirror.split()[0]}`."
+                f" and run {Step.RETIRE_MIRROR.inline(name=mirror.split()[0])}."
             )
         for member, used in sorted(store.usage().items()):
             with suppress(LedgerError):

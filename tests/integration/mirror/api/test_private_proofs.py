@@ -54,7 +54,7 @@ def test_the_mirror_passes_on_only_the_bindings_of_the_asker(ward: Rig, monkeypa
     for identity, value in ((NURSE, EARLY), (DOCTOR, LATE)):
         assert values_in(ward.run(proving.prove_totals(ward.mirror, identity, *PERIOD))) == [value]
     with refused(Code.SERIES_IS_PRIVATE):
-        ward.run(proving.prove_series(ward.mirror, GUEST, *PERIOD, "samples"))
+        ward.run(proving.prove_totals(ward.mirror, GUEST, *PERIOD))
     with refused(Code.SERIES_IS_PRIVATE):
         ward.run(proving.prove_value(ward.mirror, NURSE, "bed", "telemetry/pulse"))
 
