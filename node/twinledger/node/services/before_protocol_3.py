@@ -110,8 +110,13 @@ def check_series(visibility: Visibility[ChainReader], twin_id: str, series: str)
     """Refuses a private series, unless it is hidden from the caller."""
     is_private = visibility.state.get(private_series_key(twin_id, series)) is not None
     if is_private and visibility.reads_series(TwinId(twin_id), series):
-        reason = f"{series} of {twin_id} is a private series, which needs protocol {VERSION}"
-        raise LedgerError(Code.PROTOCOL_UNKNOWN, f"{reason}. The node is fine: {_ADVICE}")
+        raise series_refusal(f"{series} of {twin_id} is a private series")
+
+
+def series_refusal(reason: str) -> LedgerError:
+    """Returns the error for a read of a private series, under a code that the client knows."""
+    detail = f"{reason}, which needs protocol {VERSION}. The node is fine: {_ADVICE}"
+    return LedgerError(Code.PROTOCOL_UNKNOWN, detail)
 
 
 def check_operation(operation: operation_pb2.Operation) -> None:

@@ -150,7 +150,12 @@ class Proving:
 
 def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
     """Returns a claim that the caller may have, and understands."""
-    claim = permitted.claim(kind, request)
+    try:
+        claim = permitted.claim(kind, request)
+    except LedgerError as error:
+        if caller.lacks_protocol_3 and error.code is Code.SERIES_IS_PRIVATE:
+            raise before_protocol_3.series_refusal(error.detail) from None
+        raise
     if caller.lacks_protocol_3:
         visibility = cast("Visibility[ChainReader]", permitted.visibility.visibility)
         before_protocol_3.check_request(visibility, kind, request)
