@@ -15,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
-from twinledger.mirror.reading import operand_checks, path_values
+from twinledger.mirror.reading import operand_checks
 from twinledger.mirror.reading.facets import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
@@ -197,8 +197,8 @@ def of_private_columns(view: View, where: Filter, paths: Iterable[str]) -> Itera
 
 def of_last_samples(view: View, twin_ids: Sequence[str], paths: Iterable[str]) -> Iterator[str]:
     """Yields why the private values in some rows and columns may not be the last."""
-    for path in paths:
-        if series := path_values.private_series(view, twin_ids, path):
+    for key in {key: 0 for path in paths for key, _ in typed_lookups.sources_of(path)}:
+        if series := bindings.among(view, key, twin_ids):
             yield from gaps.fleet_warnings(latest.doubts(Moment.of(view), series))
 
 
