@@ -9,6 +9,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager, closing
 from pathlib import Path
+from statistics import mean
 from typing import Any, Final, Self
 
 import click
@@ -16,7 +17,7 @@ import psutil
 
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.plant.site import node_bytes
-from twinledger.client import Ledger, connect
+from twinledger.client import Ledger, Permission, connect
 from twinledger.client.operations import create_twin
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -54,7 +55,9 @@ class Consortium:
                 mirror.start(self.devnet.layout)
             async with self.connect(OWNER) as ledger:
                 for start in range(0, len(twin_ids), _AT_ONCE):
-                    await ledger.submit(*map(create_twin, twin_ids[start : start + _AT_ONCE]))
+                    part = twin_ids[start : start + _AT_ONCE]
+                    await ledger.submit(*(create_twin(each, model="Asset") for each in part))
+                await ledger.access.grant_fleet("Asset", READERS[0], [Permission.READ])
             for member, mirror in self.mirrors.items():
                 url = mirror.wait(_PATIENCE_SECONDS, caught_up=True)
                 self._addresses[member] = url.removeprefix("http://")
@@ -101,6 +104,16 @@ class Consortium:
 
         await _until(lambda: asyncio.to_thread(is_replaced))
 
+    async def at_rest(self) -> None:
+        """Waits until the reader's mirror has stopped merging its files."""
+
+        async def is_still() -> bool:
+            size = _disk_bytes(self.mirrors[READER].folder)
+            await asyncio.sleep(3)
+            return size == _disk_bytes(self.mirrors[READER].folder)
+
+        await _until(is_still)
+
     def node_folder(self, member: str) -> Path:
         """Returns the folder of a member's node."""
         return self.devnet.layout.node_folder(self.devnet.layout.node_of(member))
@@ -118,9 +131,9 @@ class Consortium:
         return [process.pid, *(each.pid for each in psutil.Process(process.pid).children())]
 
     def processor_us(self) -> dict[str, float]:
-        """Returns the processor time so far of the reader's servers, another's, and this client."""
+        """Returns the processor time so far of a reader's servers, another's, and this client."""
         seconds = {
-            "node_us": max(cpu_seconds(self.node_pid(each)) for each in self.mirrors),
+            "node_us": mean(cpu_seconds(self.node_pid(each)) for each in self.mirrors),
             "other_us": cpu_seconds(self.node_pid(OTHER)),
             "mirror_us": sum(
                 sum(psutil.Process(pid).cpu_times()[:4]) for pid in self.mirror_pids(READER)

@@ -50,7 +50,8 @@ _GOALS: Final = (
         _WIDE + "node_us",
         "goals",
     ),
-    Row("private-cost", "other_us", "another member's node's, µs"),
+    Row("private-cost", "idle_us", "what that node uses meanwhile without any sample, µs"),
+    Row("private-cost", "other_us", "another member's node's CPU for a sample, µs"),
     Row("private-cost", "mirror_us", "a reader's mirror's, µs"),
     Row("private-cost", "client_us", "the batcher's, µs"),
     Row("private-cost", "reader_bytes", "lasting bytes at a reader", Goal(8, True, False)),
@@ -63,6 +64,7 @@ _GOALS: Final = (
     Row("private-proof", "proof_s", "making and checking it, s", Goal(5, True, False)),
     Row("private-endurance", "delay_s", "until mirrors answer, at last, s", Goal(10, True, False)),
     Row("private-endurance", "delay_worst_s", "the longest, s"),
+    Row("private-endurance", "ranking_s", "ranking all twins then, s"),
     Row("private-endurance", "peak_mb", "the largest process, MB", Goal(1_000, True, False)),
     Row("private-endurance", "growth", "its last quarter over its second", Goal(1.1, True, False)),
 )

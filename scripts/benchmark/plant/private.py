@@ -1,6 +1,7 @@
 """The measurements of private series. This process is the plant's client.
 
-Processor time is measured at the plant's real pace, so it includes what an idle server uses.
+Processor time is measured at the plant's real pace. Steps with and without a send alternate, and a
+sample's cost is their difference, with its share of the sealing.
 """
 
 import asyncio
@@ -9,6 +10,7 @@ import random
 import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import aclosing, asynccontextmanager
+from itertools import pairwise
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -82,17 +84,21 @@ async def cost(folder: Path, scale: Scale) -> Named:
     async with _plant(folder, shape, start) as plant:
         site, count = plant.site, max(scale.count(360), _PACED_SENDS)
         seconds = (start + (step + 1) * _STEP_SECONDS for step in range(count))
-        sizes, before = site.lasting_bytes(), site.processor_us()
-        async for _ in _ticks(_PACED_SENDS, scale.seconds(_STEP_SECONDS)):
-            await plant.send([next(seconds)])
-        await plant.mirrored()
-        paced = _each(site.processor_us(), before, _PACED_SENDS * shape.width)
+        sizes, times = site.lasting_bytes(), []
+        async for _ in _ticks(2 * _PACED_SENDS, scale.seconds(_STEP_SECONDS)):
+            times.append(site.processor_us())
+            if len(times) % 2 == 0:
+                await plant.send([next(seconds)])
+        steps = [_each(b, a, shape.width) for a, b in pairwise([*times, site.processor_us()])]
+        idle, busy = ({it: median(s[it] for s in steps[at::2]) for it in steps[0]} for at in (0, 1))
         await plant.send(seconds)
         await plant.mirrored()
         before = site.processor_us()
         await site.seal()
+        await site.at_rest()
         sealing = _each(site.processor_us(), before, count * shape.width)
-        figures = {name: paced[name] + sealing[name] for name in paced}
+        figures = {name: busy[name] - idle[name] + sealing[name] for name in busy}
+        figures["idle_us"] = idle["node_us"]
         figures |= _each(site.lasting_bytes(), sizes, count * shape.width)
         return figures | await _watch(plant, scale.count(20))
 
@@ -138,8 +144,12 @@ async def endurance(folder: Path, scale: Scale) -> Named:
             held = (await site.mirror_command(member, "status"))["lake"]["samples"]
             if held != plant.sends * shape.width:
                 raise click.ClickException(f"the mirror of {member} has {held:,} samples")
-        quarter = len(memory) // 4
+        quarter, started = len(memory) // 4, time.monotonic()
+        ranking = site.ask_mirror(READER, f"/ranking/{_SERIES}?model=Asset&from=now-1h&by=mean")
+        if not ranking or ranking["total"] != shape.twins:
+            raise click.ClickException("the ranking lacks twins")
         return {
+            "ranking_s": time.monotonic() - started,
             "delay_s": median(delays[-quarter:]),
             "delay_worst_s": max(delays),
             "peak_mb": largest_mb("VmHWM"),
