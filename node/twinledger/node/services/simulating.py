@@ -172,7 +172,7 @@ def _series_questions(
     """Yields the records that ask about a private series, also one that is not bound yet."""
     state, caller = visibility.state, visibility.reader
     for index, it in enumerate(transaction.operations if tallies.has_private(state) else ()):
-        batches = it.value.batches if it.kind.message is Record else ()
+        batches = it.value.batches if it.kind.message is Record else []
         if [tuple(each.times_us) for each in batches] != [(1,)]:
             continue
         twin_id, name = it.value.twin_id, batches[0].series

@@ -17,7 +17,7 @@ from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.v1.consortium_service_pb2 import ListIdentitiesRequest
 from twinledger.v1.private_series_pb2 import BindSeries
 
@@ -99,7 +99,7 @@ class Binder:
 
     async def _exists(self, name: str) -> bool:
         await self._writer.session.linearize(self._seconds)
-        request = ListIdentitiesRequest(member=member_of(name))
+        request = ListIdentitiesRequest(member=member_of(IdentityName(name)))
         async with aclosing(PlainReads(self._writer.session).identities(request)) as records:
             async for each in records:
                 if each.identity == name:
