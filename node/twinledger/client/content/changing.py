@@ -31,8 +31,8 @@ class Selection:
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
         self._twin, self._name, self._limits, self._authors = twin, name, limits, authors
         self._records = selecting.records_named(twin, name)
-        self.series = NamedSeries(twin, name, member, limits, authors)
-        self.contents = [each for each in self._records if not each.erased]
+        self.series: NamedSeries = NamedSeries(twin, name, member, limits, authors)
+        self.contents: list[Content] = [each for each in self._records if not each.erased]
         self._of_buyer: Sequence[Content] = ()
         if self.series.former_owner and self.series.periods:
             # Content goes with the twin, and its refusal would stop the rest.

@@ -43,16 +43,18 @@ class NamedSeries:
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
         self._twin, self._name, self._authors = twin, name.removeprefix(TOP), authors
         self._work_max = limits.max_block_work // 4
-        self.records = {each.name: each for each in series_named(twin, name)}
+        self.records: dict[str, PrivateSeries] = {
+            each.name: each for each in series_named(twin, name)
+        }
         every = [(each.name, it) for each in self.records.values() for it in each.bindings]
-        self.owner = member if any(it.owner == member for _, it in every) else twin.owner
+        self.owner: str = member if any(it.owner == member for _, it in every) else twin.owner
         self.periods: dict[str, list[SeriesBinding]] = {}
         self._of_others: list[SeriesBinding] = []
         for series, it in every:
             if not it.erased:
                 is_reached = it.owner == self.owner
                 (self.periods.setdefault(series, []) if is_reached else self._of_others).append(it)
-        self.former_owner = "" if self.owner == twin.owner else self.owner
+        self.former_owner: str = "" if self.owner == twin.owner else self.owner
 
     @property
     def readers(self) -> set[str]:

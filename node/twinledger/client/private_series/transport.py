@@ -96,7 +96,7 @@ class SegmentTransport:
             answer = await node.segments.GetWriteTerms(request, timeout=timeout_seconds)
             return answer.all_changed or any(first <= each <= last for each in answer.changed)
 
-        if any(await trusted_answers(self._session, has_changed, bool.to_bytes, seconds)):
+        if any(await trusted_answers(self._session, has_changed, lambda it: bytes([it]), seconds)):
             detail = f"it was written as of block {segment.as_of}"
             raise LedgerError(Code.COLLECTION_CHANGED, detail)
 

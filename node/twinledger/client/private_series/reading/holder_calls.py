@@ -37,7 +37,9 @@ class HolderCalls:
         outage_seconds: float = math.inf,
     ) -> None:
         self._outage_seconds = outage_seconds
-        self.session, self.reads, self.seconds = session, reads, seconds
+        self.session: Session = session
+        self.reads: Reads = reads
+        self.seconds: float | None = seconds
         self._holders = Holders(session, reads)
         self._failed: set[RemoteNode] = set()
 

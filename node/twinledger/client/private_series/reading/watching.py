@@ -86,7 +86,7 @@ class SegmentWatch:
         self._numbers: dict[str, int] = {}
         self._records: dict[tuple[str, str], PrivateSeries] = {}
         self._last = (0, 0, 0)
-        self.late = LateSegments(self._late_updates)
+        self.late: LateSegments = LateSegments(self._late_updates)
 
     async def updates(self, notice: TwinUpdate) -> AsyncIterator[TwinUpdate]:
         """Yields the updates of a segment, all with the notice's cursor."""
