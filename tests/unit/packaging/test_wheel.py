@@ -25,7 +25,7 @@ PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
     *("compiled", "connectors", "credentials", "dtdl", "files", "maintenance", "mirror"),
     *("predictions", "proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
-    *("inputs", "portal", "testing"),
+    *("inputs", "portal", "segments", "testing"),
 }
 
 

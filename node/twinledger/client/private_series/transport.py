@@ -15,6 +15,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.trusted import trusted_answers
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.segments.files import SEAL, SEGMENT, erased_limits
@@ -96,7 +97,7 @@ class SegmentTransport:
             answer = await node.segments.GetWriteTerms(request, timeout=timeout_seconds)
             return answer.all_changed or any(first <= each <= last for each in answer.changed)
 
-        if any(await trusted_answers(self._session, has_changed, lambda it: bytes([it]), seconds)):
+        if any(await trusted_answers(self._session, has_changed, encode, seconds)):
             detail = f"it was written as of block {segment.as_of}"
             raise LedgerError(Code.COLLECTION_CHANGED, detail)
 
