@@ -46,6 +46,7 @@ class PrivateRows:
         self._on_disk, self._problems = on_disk, problems
         self._terms = KnownTerms(writer.session, None)
         self._sweep_at = 0.0
+        self._has_destroyed = False
         self.courier: Callable[[Privacy], PrivateCourier] = lru_cache(_COURIERS_MAX)(
             lambda privacy: PrivateCourier(writer, privacy._replace(copies=copies), None)
         )
@@ -81,6 +82,7 @@ class PrivateRows:
         """Destroys rows of the queue, and reports that."""
         if rows:
             await self._on_disk(self._store.destroy, rows)
+            self._has_destroyed = True
             self._report(len(rows), rows[-1].subject)
 
     async def sweep(self, marks: Callable[[], Mapping[str, bytes]]) -> None:
@@ -97,8 +99,19 @@ class PrivateRows:
             gone = _gone(self._terms, series)
             if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
                 await self._erase(new, marks())
+            elif (gone or self._has_destroyed) and (telling := marks()):
+                await self._destroy_marks(telling)
             self._problems.resolve(_ERASED, quiet_seconds=2 * _SWEEP_SECONDS)
         self._sweep_at = time.monotonic() + _SWEEP_SECONDS
+
+    async def _destroy_marks(self, marks: Mapping[str, bytes]) -> None:
+        """Destroys those of messages that arrived, or were confirmed, after an erasure."""
+        try:
+            if not await self._on_disk(self._store.destroy_marks, marks) and self._has_destroyed:
+                await self._on_disk(self._store.erase, {}, {})  # once, when the source has stopped
+                self._has_destroyed = False
+        except LedgerError as error:  # the next sweep tries again
+            self._problems.report(_ERASED, error)
 
     async def _erase(self, gone: Mapping[Series, list[range]], marks: Mapping[str, bytes]) -> None:
         for twin_id, name in gone:

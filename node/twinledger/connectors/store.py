@@ -385,13 +385,22 @@ class Store:
             execute(f"DELETE FROM queue WHERE {IS_GONE}")
             count: int = waiting + self._unreject(IS_GONE)[0]
             self._count(waiting=-waiting, waiting_bytes=-size, discarded=count)
-            self._database.executemany(
-                "DELETE FROM marks WHERE key = ? AND value = ?", marks.items()
-            )
+            self._delete_marks(marks)
         with _typed_errors(self._path):  # a page that was split may still hold a row's old copy
             self._database.execute("VACUUM")
         self._empty_log()
         return count
+
+    def destroy_marks(self, marks: Mapping[str, bytes]) -> bool:
+        """Overwrites the marks that still have these values; returns whether there were any."""
+        with self._step():
+            count = self._delete_marks(marks)
+        self._empty_log()
+        return count > 0
+
+    def _delete_marks(self, marks: Mapping[str, bytes]) -> int:
+        delete = "DELETE FROM marks WHERE key = ? AND value = ?"
+        return self._database.executemany(delete, marks.items()).rowcount
 
     def _empty_log(self) -> None:
         with _typed_errors(self._path):

@@ -21,7 +21,7 @@ from twinledger.client.internal.writing import Privacy
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown, read_body
-from twinledger.connectors import Kind, Outbox, Reading
+from twinledger.connectors import Kind, Outbox, Reading, private_rows
 from twinledger.connectors.store import Store
 
 GATEWAY = "clinic/gateway"
@@ -83,6 +83,25 @@ def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(
     assert (status.recorded, status.rejected, status.discarded) == (2, 0, 2)
     assert not any(each in stored for each in traces)
     assert values(clinic, twin, "word") == ["new"]
+
+
+def test_the_digest_of_a_message_after_an_erasure_is_destroyed(
+    site, clinic, twin, path, monkeypatch
+):
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    clinic.submit(op.erase_series(twin, ["word"]))
+    monkeypatch.setattr(private_rows, "_SWEEP_SECONDS", 0)
+    monkeypatch.setattr(Outbox, "_telling_marks", lambda outbox: dict(outbox._marks))
+
+    async def run():
+        who = {"profile": site.profile_file(GATEWAY), "identity": site.identity(GATEWAY)}
+        async with Outbox(path, **who) as outbox, asyncio.timeout(60):
+            for at, marks in enumerate([{}, {}, {"mqtt/1": SECRET}, {}]):
+                await outbox.put([Reading(twin, "word", site.now, f"w{at}")], marks=marks)
+                await outbox.flush()
+            return b"".join(each.read_bytes() for each in path.parent.iterdir())
+
+    assert SECRET.encode() not in asyncio.run(run())
 
 
 def test_a_reading_that_is_older_than_its_retention_is_destroyed(site, twin, deliver):
