@@ -10,7 +10,8 @@ The own member's node is asked, since another could deny that a path is private.
 does not answer is the recipient's word taken.
 
 Under protocol 3 a series can turn private at any time. So samples need a further question each time
-(``write_terms``), also if they are declared public.
+(``write_terms``), also if they are declared public. The members can also agree on that protocol at
+any time, so until then the question is whether they have.
 """
 
 import asyncio
@@ -49,11 +50,11 @@ from twinledger.twins.operations.exposure import (
 )
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, value_pb2
+from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.sending import trusted, write_terms
+    from twinledger.client.sending import write_terms
 else:
-    trusted = deferred("twinledger.client.sending.trusted")
     write_terms = deferred("twinledger.client.sending.write_terms")
 
 TwinPath: TypeAlias = tuple[str, str]
@@ -69,6 +70,8 @@ _SAMPLE_FIELDS: Final = ("record", "correct_samples", "recount_samples")
 _REBINDING: Final = frozenset(
     {"bind_series", "set_private_model", "create_twin", "migrate_twin", "transfer_twin"}
 )
+_PROTOCOL: Final[TwinPath] = ("", SERIES)
+"""Among the paths of a question, it asks for the protocol."""
 _PATHS_AT_ONCE: Final = 128
 """The most paths in one question."""
 _PATH_BYTES: Final = 2 << 10
@@ -170,7 +173,7 @@ class Disclosure:
         values = PlainValues.of(transaction)
         for twin_id in values.deleted:
             self._public.forget(twin_id)
-        if values.series and not self._session.lacks_protocol_3:
+        if values.series:
             return False
         return values.put is None and self._public.has_all(values.paths)
 
@@ -184,7 +187,7 @@ class Disclosure:
         """
         every = [PlainValues.of(each) for each in transactions]
         paths = [path for each in every for path in each.paths]
-        private = await self._private(node, paths, seconds)
+        private = await self._private(node, paths, seconds, any(each.series for each in every))
         self._public.add(path for path in paths if path not in private)
         series = await self._private_series({it for each in every for it in each.series}, seconds)
         return [
@@ -270,7 +273,11 @@ class Disclosure:
         self, node: RemoteNode, values: PlainValues, seconds: float
     ) -> LedgerError | None:
         """Returns the refusal of the first value for a private path; None if there is none."""
-        private = {values.put} if values.put else await self._private(node, values.paths, seconds)
+        private = (
+            {values.put}
+            if values.put
+            else await self._private(node, values.paths, seconds, bool(values.series))
+        )
         if values.is_public and not values.put and (doubtful := private & values.paths.keys()):
             asked = self._own_node() or node
             private = await self._ask(asked, [*doubtful], Deadline(seconds), _OTHER_SECONDS, True)
@@ -288,7 +295,7 @@ class Disclosure:
     async def _private_series(
         self, series: Collection[tuple[str, str]], seconds: float
     ) -> set[tuple[str, str]]:
-        if not (series and await trusted.has_private_series(self._session)):
+        if not (series and self._session.has_protocol_3):
             return set()
         return await write_terms.private_among(self._session, series, seconds)
 
@@ -301,10 +308,12 @@ class Disclosure:
         return None
 
     async def _private(
-        self, node: RemoteNode, paths: Iterable[TwinPath], seconds: float
+        self, node: RemoteNode, paths: Iterable[TwinPath], seconds: float, has_samples: bool = False
     ) -> set[TwinPath]:
         """Returns the private ones among the paths, and perhaps among those of other calls."""
         unknown = [each for each in paths if not self._public.has_all([each])]
+        if has_samples and not self._session.has_protocol_3:
+            unknown.append(_PROTOCOL)
         if not unknown:
             return set()
         if node not in self._next:
@@ -356,6 +365,12 @@ class Disclosure:
             newest = await node.ledger.GetReadHeight(pb.GetReadHeightRequest(), timeout=seconds)
             request = pb.GetHeadRequest(min_height=newest.height)
             await node.ledger.GetHead(request, timeout=min(step_seconds, deadline.remaining))
+            if _PROTOCOL in questions:
+                seconds = min(step_seconds, deadline.remaining)
+                agreed = await node.consortium.GetConsortium(
+                    GetConsortiumRequest(), timeout=seconds
+                )
+                self._session.note_protocol(agreed.protocol, is_believed=False)
             while left:
                 asked = left[:most]
                 # No twin has version 0. So no rules run, and no twins are in the answer.

@@ -16,6 +16,7 @@ from tests.integration.segments.writing.looking import (
 )
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, RecordingError, Samples
 from twinledger.client import operations as op
+from twinledger.client.connection.session import Session
 from twinledger.client.delivery.private import sorting
 from twinledger.client.internal.connection import session_of
 from twinledger.client.sending.sender import Sender
@@ -81,6 +82,31 @@ def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clin
 
     asyncio.run(write())
     assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1], [2.0])
+
+
+def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
+    site, clinic, twin, monkeypatch
+):
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    deliver, sent = Sender._deliver, []
+
+    def noting(sender, transaction, *terms):
+        sent.append(transaction.raw)
+        return deliver(sender, transaction, *terms)
+
+    async def write():
+        async with site.connect() as ledger:
+            session_of(ledger).has_protocol_3 = False
+            session_of(ledger).note_protocol(b"", is_believed=True)
+            await ledger.twins.record(twin, {"word": [(site.now, SECRET)]})
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Session, "is_own", lambda *_: False)
+        patch.setattr(Sender, "_deliver", noting)
+        asyncio.run(write())
+    assert sent
+    assert SECRET.encode() not in b"".join(sent)
+    assert values(clinic, twin, "word") == [SECRET]
 
 
 def test_old_readers_undo_no_unsharing_that_overtakes_a_segment(site, clinic, twin, monkeypatch):
