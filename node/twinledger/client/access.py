@@ -77,7 +77,7 @@ class AccessControl:
         """Denies a subject permissions at and below a path, overriding grants there or above.
 
         A revocation is a rule too: it stays until it expires or is dropped. Revoking READ hides
-        nothing from a member that runs a node: its disk holds every value.
+        nothing from a member that runs a node: its disk holds every public value.
         """
         permissions = await self._known(permissions, timeout_seconds)
         rule = operations.rule(

@@ -189,7 +189,7 @@ def test_the_deciding_rule_is_explained_in_plain_words(decision: AccessDecision,
 def test_ending_a_right_to_read_warns_that_every_node_still_stores_the_values(
     talk: Run, node: FakeNode, arguments: tuple[str, ...], warns: bool
 ) -> None:
-    assert ("Its disk holds every value" in talk("access", *arguments).stderr) == warns
+    assert ("Its disk holds every public value" in talk("access", *arguments).stderr) == warns
     assert ("warnings" in json.loads(talk("access", *arguments, "--json").stdout)) == warns
     line = json.dumps(to_json(sent(node)[0]))
     assert talk("tx", "submit", "-", text=f"{line}\n{line}").stderr.count("Warning: ") == warns

@@ -39,9 +39,9 @@ _PARTS_MAX: Final = 5
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
 _STILL_STORED: Final = (
-    "access rules hide nothing from a member that runs a node. Its disk holds every value, past "
-    "and future, and its admins and auditors may read them all. Keep a secret in a private "
-    "property instead (docs/privacy.md)."
+    "access rules hide nothing from a member that runs a node. Its disk holds every public value, "
+    "past and future, and its admins and auditors may read them all. Keep a secret in a private "
+    "property or series instead (docs/privacy.md)."
 )
 
 

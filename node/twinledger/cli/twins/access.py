@@ -257,7 +257,7 @@ def revoke(**arguments: Any) -> Operation:
     This adds a rule, which stays in force until it expires or is dropped. To undo a grant and
     change nothing else, drop the grant instead.
 
-    Revoking read hides nothing from a member that runs a node: its disk holds every value.
+    Revoking read hides nothing from a member that runs a node: its disk holds every public value.
     """
     return _put(effect=Effect.REVOKE, **arguments)
 
