@@ -8,10 +8,7 @@ import bz2
 import gzip
 import lzma
 import re
-import shutil
 import tarfile
-import tempfile
-import weakref
 import zipfile
 import zlib
 from collections.abc import Callable, Generator, Iterable, Iterator
@@ -19,6 +16,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path, PureWindowsPath
 from typing import IO, Any, Final, TypeAlias, TypeVar
 
+from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
@@ -62,14 +60,13 @@ class Scratch:
     def __init__(self, source: Path, name: str) -> None:
         with errors_naming(Path(name), Code.FILE_UNREADABLE):
             self.packed_bytes = source.stat().st_size
-            self._folder = tempfile.mkdtemp(prefix="twinledger-unpacked-")
-        self._delete = weakref.finalize(self, shutil.rmtree, self._folder, ignore_errors=True)
+            self._folder = TemporaryFolder()
         self._name = name
         self._files = self._bytes = 0
 
     def close(self) -> None:
         """Deletes the files."""
-        self._delete()
+        self._folder.close()
 
     def kept_for(self, read: Callable[[], Iterator[_Item]]) -> Callable[[], Iterator[_Item]]:
         """Returns a function like `read`, which keeps the files for as long as it exists."""
@@ -88,7 +85,7 @@ class Scratch:
         """Writes a new file."""
         self._files += 1
         self.count(0)
-        path = Path(self._folder, str(self._files))
+        path = self._folder.path / str(self._files)
         with errors_naming(path, Code.FILE_UNREADABLE), path.open("wb") as file:
             for piece in pieces:
                 self.count(len(piece))

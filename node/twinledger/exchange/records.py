@@ -186,6 +186,7 @@ class SampleRun:
         fuller_names: The names that it would have beside other sensors, with their affixes.
         sensor_affixes: Those with its sensor, if its name does not show whose series it is.
         is_private: Whether it was exported from a private series, and must not become public.
+        keep_days: The retention that it had there, where 0 is for ever; None if unknown.
     """
 
     file: str
@@ -205,6 +206,7 @@ class SampleRun:
     fuller_names: tuple[tuple[str, Affixes], ...] = field(default=(), compare=False)
     sensor_affixes: Affixes | None = field(default=None, compare=False)
     is_private: bool = False
+    keep_days: int | None = None
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""
@@ -380,7 +382,14 @@ def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> list[Recor
 
 
 PRIVATE_COLUMNS: Final = ("time", "twin", "series", "private_value")
+"""The columns that mark a table of private samples."""
+KEPT_COLUMNS: Final = (*PRIVATE_COLUMNS, "keep")
 """The header of an export's table of private samples."""
+
+
+def keep_cell(days: int) -> str:
+    """Returns a retention as the column `keep` has it."""
+    return f"{days}d" if days else "forever"
 
 
 def as_private(record: Record) -> Record:

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import tempfile
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -15,6 +14,7 @@ from twinledger.exchange.packages import Scratch, files_in, is_tar
 from twinledger.exchange.records import Loss, ModelDocument, Note, Record
 from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.reading import read_arrow, read_table
+from twinledger.exchange.temporary import TemporaryFolder, delete_abandoned
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import (
     errors_naming,
@@ -50,6 +50,7 @@ def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, N
 @contextmanager
 def opened_source(source: Any) -> Iterator[OpenSource]:
     """Yields a function that reads a source as `read_source` does, any number of times."""
+    delete_abandoned()
     with ExitStack() as stack:
         path, name = None, getattr(source, "name", None)
         if isinstance(source, str | os.PathLike):
@@ -78,10 +79,8 @@ def opened_source(source: Any) -> Iterator[OpenSource]:
 @contextmanager
 def _copied(stream: BinaryIO) -> Iterator[Path]:
     """Copies a stream into a temporary file, because readers look ahead and go back."""
-    with tempfile.TemporaryDirectory(
-        prefix="twinledger-import-", ignore_cleanup_errors=True
-    ) as top:
-        copy = Path(top, "copy")
+    with closing(TemporaryFolder()) as top:
+        copy = top.path / "copy"
         with errors_naming(copy, Code.FILE_UNREADABLE), copy.open("wb") as file:
             shutil.copyfileobj(stream, file)
         yield copy

@@ -85,7 +85,7 @@ def refused(code):
 
 
 def with_gaps():
-    return pytest.warns(LedgerWarning, match="dated from")
+    return pytest.warns(LedgerWarning, match="dated (before|from (?!1 January 1970))")
 
 
 def causes(gaps):
@@ -386,13 +386,15 @@ def test_an_export_marks_private_samples_and_says_what_it_lacks(ward, ledger, re
     ward.client.access.grant(twin, "member:insurer", [Permission.READ])
     ward.add((0.5, 61), (0, 6))
     ward.client.twins.correct(*ward.pulse, ward.at, 60, reason="slip")
-    ward.client.twins.record(twin, {"heat": [(ward.at, 37)]}, readers=READERS)
+    ward.client.twins.record(twin, {"heat": [(ward.at, 37)]}, readers=READERS, keep="30d")
     ward.client.twins.record(twin, {"mood": [(ward.at, 3)]}, readers=[])
     for form, read in (("archive", read_archive), ("csv", read_exported), ("xlsx", read_exported)):
         result = reader.export(tmp_path / form, format=form, **options)
         runs = [it for it in read(result.path, form) if isinstance(it, SampleRun)]
         assert {it.series: it.values for it in runs} == {"heat": [37], "pulse": [60, 61]}
         assert all(it.is_private for it in runs)
+        kept = {it.name: it.latest.keep_days for it in reader.twins.get(twin).private_series}
+        assert all(it.keep_days == kept[it.series] for it in runs)
         assert "others_samples" in [it.kind for it in result.left_out]
     result = ledger.client("port").export(tmp_path / "port.zip", **options)
     assert not result.samples
@@ -400,7 +402,8 @@ def test_an_export_marks_private_samples_and_says_what_it_lacks(ward, ledger, re
     table = tmp_path / "csv" / "private_samples.csv"
     table.write_bytes(table.read_bytes().replace(b"heat", b"fever"))
     ward.client.imports.run(ward.client.imports.plan(table))
-    assert "fever" in [it.name for it in reader.twins.get(twin).private_series]
+    kept = {it.name: it.latest.keep_days for it in reader.twins.get(twin).private_series}
+    assert kept["fever"] == 30
 
 
 def test_a_prediction_from_private_samples_must_be_declared_public(ward):

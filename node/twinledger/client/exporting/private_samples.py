@@ -1,6 +1,6 @@
 """Writes the private samples of a twin that this identity may read, and counts what it lacks."""
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from functools import partial
 from itertools import groupby
 from operator import itemgetter
@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.checking.several_series import SERIES_MAX, SeveralSeries
 from twinledger.proofs.series.gaps import GapKind
+from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.private.days import SegmentEntry
 from twinledger.twins.records import Origin
 from twinledger.v1.segment_service_pb2 import ListSegmentsRequest
@@ -32,14 +33,15 @@ async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: 
     """Reads at the export's height for as long as nodes keep it, and then at the newest."""
     records, omissions = sorted(entry.private, key=lambda each: each.number), set[Omission]()
     to_us = end_of(writer.source)
+    retention = partial(_keep_days, {each.name: each for each in records})
     for start in range(0, len(records), SERIES_MAX):
         first, *others = records[start : start + SERIES_MAX]
         pages = SeriesPages(calls, entry.twin.id, first, writer.source.height)
         while pages.reached_us < to_us:
             try:
                 async for page in pages.read_with(others, pages.reached_us, to_us):
-                    if hours := [*_hours(entry.twin.id, page)]:
-                        writer.write_samples(hours, is_private=True)
+                    for days, hours in groupby(_hours(entry.twin.id, page), retention):
+                        writer.write_samples(hours, is_private=True, keep_days=days)
                     changes = sum(len(each.corrections) for _, each in page.hours)
                     writer.left_out[Omission.CORRECTED_VALUES] += changes
             except LedgerError as error:
@@ -78,6 +80,14 @@ async def _entries(
 def end_of(source: Source) -> int:
     """Returns a full hour that lies after every sample of an export."""
     return hour_of(source.block_time_us) + 2 * HOUR_US
+
+
+def _keep_days(records: Mapping[str, PrivateSeries], hour: HourOfSamples) -> int:
+    """Returns the shortest retention of the periods that some samples touch."""
+    _, name, times_us, _ = hour
+    limited = (it for it in records[name].bindings if it.keep_days and not it.erased)
+    touched = (it for it in limited if it.from_us <= times_us[-1] and times_us[0] < it.to_us)
+    return min((it.keep_days for it in touched), default=0)
 
 
 def _hours(twin_id: str, page: SeveralSeries) -> Iterator[HourOfSamples]:

@@ -203,12 +203,14 @@ class Delivery(Courier):
         await self._send_private(self._packer)
 
     async def _send_private(self, packer: SamplePacker) -> None:
+        for days in {packer.staging.series[key].keep_days for key in packer.staging.private}:
+            await self._send_kept(packer, days)
+
+    async def _send_kept(self, packer: SamplePacker, days: int | None) -> None:
         staging, is_strict = packer.staging, not self._skips_rejections
-        if not staging.private:
-            return
-        terms = self._writer, staging.privacy, self._timeout_seconds
+        terms = self._writer, staging.privacy._replace(keep_days=days), self._timeout_seconds
         courier = PrivateCourier(*terms, seen_height=staging.seen_height, is_strict=is_strict)
-        for runs in packer.private_flushes():
+        for runs in packer.private_flushes(days):
             for run in runs:
                 if cause := self._causes.get(run.twin_id):  # it may be another's twin
                     self._leave_out_run(run, cause, "")

@@ -124,7 +124,11 @@ class Work:
 
     def write_refused(self, path: Path) -> None:
         """See `ImportPlan.write_refused`."""
-        write_refusals(path, self.request.staging.spool.refusals())
+        staging = self.request.staging
+        refusals = staging.spool.refusals()
+        if staging.private or self.request.choices.privacy.is_asked:  # no erasure reaches the file
+            refusals = (each._replace(detail="", cells=()) for each in refusals)
+        write_refusals(path, refusals)
 
 
 def counter(progress: ProgressCallback | None, stage: str, total: int) -> Callable[[int], None]:

@@ -24,6 +24,8 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples, checked_samples
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms, by_twin
 from twinledger.client.series_reads import SeriesReader
+from twinledger.exchange.records import keep_cell
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
@@ -76,7 +78,25 @@ class PrivatePlan:
         for key, series in staging.series.items():
             if asked.is_asked or series.was_private or self._terms(series).is_private:
                 staging.private.add(key)
+                is_named = asked.keep_days is not None or not series.retentions
+                series.keep_days = asked.keep_days if is_named else self._carried_days(series)
         staging.privacy = asked.enforced
+
+    def _carried_days(self, series: StagedSeries) -> int | None:
+        """Returns an export's retention, unless the ledger has one. Warns if they differ."""
+        terms, carried = self._terms(series), None
+        binding = terms.latest or terms.next
+        days = binding.keep_days if binding else 0
+        if not (days or terms.bindings):
+            carried = days = min(filter(None, series.retentions), default=0)
+        if series.retentions != {days} and len(self._comparison.warnings) < _LISTED_MAX:
+            had = sorted("none" if it is None else keep_cell(it) for it in series.retentions)
+            text = f"the retention of {series} is {keep_cell(days)} here, but the export names"
+            text += f" {' and '.join(had[:_LISTED_MAX])}."
+            self._comparison.warnings.append(
+                Finding(Code.READERS_DIFFER, text, twin=series.twin_id)
+            )
+        return carried or None
 
     async def _foresee(self, twin_ids: Collection[str]) -> None:
         """Gives the twins that the import creates the terms that they will have."""
@@ -134,7 +154,8 @@ class PrivatePlan:
     def refusals(self, series: StagedSeries, hours: list[Hour]) -> list[tuple[Run, LedgerError]]:
         """Returns the new samples that would not count. Their sources are their indexes."""
         key = series.twin_id, series.path
-        sorter = Sorter(self._known, self._chooser, _NO_MODELS)
+        privacy = self._staging.privacy._replace(keep_days=series.keep_days)
+        sorter = Sorter(self._known, self._chooser._replace(privacy=privacy), _NO_MODELS)
         sorter.add(Run(*key, checked_samples(*it[:2]), range(len(it.lines))) for it in hours)
         self._needed |= sorter.needed
         if hours:

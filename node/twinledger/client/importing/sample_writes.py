@@ -60,10 +60,11 @@ class SamplePacker(NamedTuple):
             for runs in in_hours(columns):
                 yield from stretches(runs, self.limits)
 
-    def private_flushes(self) -> Iterator[list[Run]]:
-        """Yields the hours of the private series, whole days together where they fit."""
+    def private_flushes(self, keep_days: int | None) -> Iterator[list[Run]]:
+        """Yields the private hours of one retention, whole days together where they fit."""
         staging, runs, count, day = self.staging, list[Run](), 0, 0
-        by_number = {staging.series[key].number: staging.series[key] for key in staging.private}
+        private = (staging.series[key] for key in staging.private)
+        by_number = {each.number: each for each in private if each.keep_days == keep_days}
         for number, hour in staging.spool.outgoing_by_day(by_number):
             previous, day = day, hour.times_us[0] // DAY_US
             if runs and count + len(hour.lines) > _FLUSH_SAMPLES // (1 if day == previous else 8):

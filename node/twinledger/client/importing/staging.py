@@ -78,6 +78,10 @@ class StagedSeries:
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
     was_private: bool = False
+    retentions: frozenset[int | None] = frozenset()
+    """Those of its exported private samples, as in `SampleRun.keep_days`."""
+    keep_days: int | None = None
+    """The retention that the import asks for, if any."""
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -285,6 +289,8 @@ class Staging:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
         series.was_private |= run.is_private
+        if run.is_private and run.keep_days not in series.retentions:
+            series.retentions |= {run.keep_days}
         if not run.is_from_ledger:
             series.lacks_unit |= not run.unit
             series.column = series.column or run.column

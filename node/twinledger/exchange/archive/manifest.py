@@ -71,7 +71,7 @@ class Omission(Enum):
     ERASED_SAMPLES = "twins' private samples that were erased or have expired", _TWINS
     FAULTY_SAMPLES = "twins' private samples that are missing, refused or disputed", _WHICH
     LATER_SAMPLES = "states of twins' private series at the export's height", _LATER
-    SERIES_READERS = "readers and retentions of private series", _STAY_PRIVATE
+    SERIES_READERS = "readers of private series", _STAY_PRIVATE
     UNASKED_HISTORIES = "histories of twins", "add --history to export them"
     PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
     PRUNED_HISTORIES = "histories with updates in pruned blocks", _PRUNED

@@ -17,6 +17,7 @@ from twinledger.exchange.archive.earlier_models import ModelTimeline
 from twinledger.exchange.archive.manifest import Omission
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import (
+    KEPT_COLUMNS,
     PRIVATE_COLUMNS,
     RUN_SAMPLES_MAX,
     EarlierModels,
@@ -156,13 +157,17 @@ class _Archive:
         if member not in self.files:
             return
         file, header = f"{self._name}/{member}", ",".join(columns)
+        runs_of = sample_rows.runs_of
         for first, lines in self._blocks(member):
-            if first == 1 and lines[0].rstrip("\r") != header:
+            found = lines[0].rstrip("\r") if first == 1 else header
+            if columns == PRIVATE_COLUMNS and found == ",".join(KEPT_COLUMNS):
+                runs_of = sample_rows.kept_runs_of
+            elif found != header:
                 detail = f"{Position(file, 1)}: expected the header {header}"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)
             for start in range(int(first == 1), len(lines), RUN_SAMPLES_MAX):
                 part = lines[start : start + RUN_SAMPLES_MAX]
-                yield from sample_rows.runs_of(file, first + start, part)
+                yield from runs_of(file, first + start, part)
 
     def earlier_models(self) -> Iterator[Record]:
         """Yields the models of samples from their own file, or else from the history."""

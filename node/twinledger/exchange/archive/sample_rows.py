@@ -10,6 +10,7 @@ from typing import Any, Final
 from twinledger.exchange.records import Position, SampleRun
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.inputs.dates import iso_times
+from twinledger.inputs.durations import keep_days
 from twinledger.inputs.times import microseconds, read_iso
 from twinledger.inputs.values import json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
@@ -79,6 +80,21 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
         run.lines += range(first_line + start, first_line + stop)
         start = stop
     yield from runs.values()
+
+
+def kept_runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
+    """Does the same for lines that end with a retention."""
+    for cell, alike in groupby((it.rpartition(",") for it in lines), lambda it: it[2].strip()):
+        try:
+            days = keep_days(cell)
+        except LedgerError:
+            detail = f"{Position(file, first_line)}: a retention is written like 30d or forever"
+            raise LedgerError(Code.FILE_UNREADABLE, detail) from None
+        rows = [each[0] for each in alike]
+        for run in runs_of(file, first_line, rows):
+            run.keep_days = days
+            yield run
+        first_line += len(rows)
 
 
 def _columns(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str], list[int], list[Any]]:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import (
+    KEPT_COLUMNS,
     PRIVATE_COLUMNS,
     Fate,
     Gaps,
@@ -46,6 +47,7 @@ from twinledger.exchange.tables.times.reader import TimeReader, Times
 from twinledger.exchange.tables.values import BAD_JSON
 from twinledger.exchange.tables.workbooks.sheets import Workbook
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.durations import keep_days
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -149,7 +151,7 @@ def _records(table: Table) -> Iterator[Record]:
         return exported_relationships(table)
     if tuple(table.header) == ("time", "twin", "series", "value"):
         return _samples(table)
-    if tuple(table.header) == PRIVATE_COLUMNS:
+    if tuple(table.header) in (PRIVATE_COLUMNS, KEPT_COLUMNS):
         return private_samples(table)
     detail = f"{table.name} no longer has the header that the export wrote; import it on its own"
     raise LedgerError(Code.FILE_UNREADABLE, detail)
@@ -247,14 +249,14 @@ def _samples(table: Table) -> Iterator[Record]:
 
 
 def _runs(table: Table, block: Block, times: Times) -> Iterator[Record]:
-    runs: dict[tuple[str, str], SampleRun] = {}
+    runs: dict[tuple[str, ...], SampleRun] = {}
     name_of = lru_cache(maxsize=None, typed=True)(name_in)
-    for index, (_, twin, series, cell) in enumerate(zip(*block.columns, strict=True)):
-        key = name_of(twin), name_of(series)
+    for index, (_, twin, series, cell, *keep) in enumerate(zip(*block.columns, strict=True)):
+        key = name_of(twin), name_of(series), *map(str, keep)
         if index in times.faults:
             cause, text = times.faults[index]
             yield table.refusal(block.row(index), cause, quoted(text))
-        elif not all(key):
+        elif not all(key[:2]):
             yield table.refusal(block.row(index), NO_NAME)
         elif cell == "" or _is_left_out(cell):
             yield Gaps(1) if cell == "" else _TOO_LONG
@@ -265,7 +267,8 @@ def _runs(table: Table, block: Block, times: Times) -> Iterator[Record]:
                 yield table.refusal(block.row(index), BAD_JSON, error.detail)
                 continue
             if key not in runs:
-                runs[key] = SampleRun(table.name, *key, [], [], [], is_from_ledger=True)
+                runs[key] = SampleRun(table.name, key[0], key[1], [], [], [], is_from_ledger=True)
+                runs[key].keep_days = keep_days(str(keep[0])) if keep else None
             runs[key].times_us.append(times.times_us[index])
             runs[key].values.append(value)
             runs[key].lines.append(block.lines[index])

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.exchange.formats import Format, Unread, format_of
 from twinledger.exchange.packages import Scratch
-from twinledger.exchange.records import PRIVATE_COLUMNS, Note, Record
+from twinledger.exchange.records import KEPT_COLUMNS, PRIVATE_COLUMNS, Note, Record
 from twinledger.exchange.tables.asking.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.asking.untimed import ask_for_names, asking_for_names
 from twinledger.exchange.tables.headings.header import is_exported_register, names_relationships
@@ -123,7 +123,7 @@ def _exported(table: Table, options: set[str]) -> Iterator[Record] | None:
         return exported.exported_relationships(table)
     if PRIVATE_COLUMNS[-1] not in table.header or not {"twin", "series"} <= set(table.header):
         return None
-    if options <= {"sheet"} and tuple(table.header) == PRIVATE_COLUMNS:
+    if options <= {"sheet"} and tuple(table.header) in (PRIVATE_COLUMNS, KEPT_COLUMNS):
         return exported.private_samples(table)
     detail = f"{table.name} has exported private samples; keep its columns, and give no options"
     raise LedgerError(Code.BAD_REQUEST, f"{detail} for tables")

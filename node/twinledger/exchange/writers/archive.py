@@ -13,7 +13,7 @@ from twinledger.dtdl.writing import document_of
 from twinledger.exchange import packages
 from twinledger.exchange.archive import manifest, sample_rows
 from twinledger.exchange.archive.manifest import Omission, Source
-from twinledger.exchange.records import PRIVATE_COLUMNS, EarlierModels
+from twinledger.exchange.records import KEPT_COLUMNS, EarlierModels, keep_cell
 from twinledger.exchange.writers.writer import (
     ExportedRelationship,
     ExportedTwin,
@@ -94,11 +94,14 @@ class ArchiveWriter(Writer):
                 line = _compact({**entry, "starts": starts[first : first + _ROWS_AT_ONCE]})
                 self._write(manifest.EARLIER_MODELS, line + "\n")
 
-    def write_samples(self, hours: Iterable[HourOfSamples], *, is_private: bool = False) -> None:
+    def write_samples(
+        self, hours: Iterable[HourOfSamples], *, is_private: bool = False, keep_days: int = 0
+    ) -> None:
         """Adds a row for each sample."""
+        columns: tuple[str, ...]
         member, columns = manifest.SAMPLES, sample_rows.COLUMNS
         if is_private:
-            member, columns = manifest.PRIVATE_SAMPLES, PRIVATE_COLUMNS
+            member, columns = manifest.PRIVATE_SAMPLES, KEPT_COLUMNS
             self.has_private_samples = True
         if member not in self._files:
             self._write(member, ",".join(columns) + "\n")
@@ -106,6 +109,8 @@ class ArchiveWriter(Writer):
             for start in range(0, len(values), _ROWS_AT_ONCE):
                 part = slice(start, start + _ROWS_AT_ONCE)
                 text = sample_rows.rows_text(twin_id, series, times_us[part], values[part])
+                if is_private:
+                    text = text.replace("\n", f",{keep_cell(keep_days)}\n")
                 self._write(member, text, len(values[part]))
             self.counts["samples"] += len(values)
 

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.archive.manifest import Omission, Source
 from twinledger.exchange.archive.sample_rows import COLUMNS, time_cells
-from twinledger.exchange.records import PRIVATE_COLUMNS
+from twinledger.exchange.records import KEPT_COLUMNS, keep_cell
 from twinledger.exchange.writers.writer import (
     ExportedRelationship,
     ExportedTwin,
@@ -91,18 +91,21 @@ class TableWriter(Writer):
             self.write_row(cells[:width])
             self.counts["relationships"] += 1
 
-    def write_samples(self, hours: Iterable[HourOfSamples], *, is_private: bool = False) -> None:
+    def write_samples(
+        self, hours: Iterable[HourOfSamples], *, is_private: bool = False, keep_days: int = 0
+    ) -> None:
         """Adds to the table `samples`. Times are text, since a spreadsheet's own have no zone."""
         if not self._has_samples:
             self._has_samples = True
             self.begin_table("samples", COLUMNS)
         if is_private and not self.has_private_samples:
             self.has_private_samples = True
-            self.begin_table("private_samples", PRIVATE_COLUMNS)
+            self.begin_table("private_samples", KEPT_COLUMNS)
+        keep = [keep_cell(keep_days)] if is_private else []
         for twin_id, series, times_us, values in hours:
             names = twin_name(twin_id), path_name(series)
             for time, value in zip(time_cells(times_us), values, strict=True):
-                self.write_row([time, *names, Value(value)])
+                self.write_row([time, *names, Value(value), *keep])
             self.counts["samples"] += len(values)
 
 

@@ -96,7 +96,9 @@ class Writer(ABC):
         """Writes the models of samples, if it `holds_earlier_models`."""
         raise NotImplementedError
 
-    def write_samples(self, hours: Iterable[HourOfSamples], *, is_private: bool = False) -> None:
+    def write_samples(
+        self, hours: Iterable[HourOfSamples], *, is_private: bool = False, keep_days: int = 0
+    ) -> None:
         """Adds samples, if it `holds_samples`. They come ordered by twin, hour and series.
 
         Private ones come after all others, and up to 32 series of a twin at a time.

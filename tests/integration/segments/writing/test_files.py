@@ -1,12 +1,17 @@
 """`twin record` and imports bring files into private series, repeatably."""
 
+import subprocess
+import sys
+import tempfile
+
 import pytest
 
 from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
 from tests.support.cli.commands import invoke
-from twinledger.client import Code
+from twinledger.client import Code, LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.sending.sender import Sender
+from twinledger.exchange.temporary import TemporaryFolder
 
 
 @pytest.fixture
@@ -69,7 +74,8 @@ def test_a_new_twin_of_a_private_model_is_imported_in_private(site, clinic, tabl
 def test_an_exported_private_series_does_not_come_back_in_public(site, clinic, twin, tmp_path):
     file = tmp_path / "private_samples.csv"
     file.write_text(f"time,twin,series,private_value\n2025-03-01T08:00:00Z,{twin},pulse,61\n")
-    clinic.imports.load(file)
+    with pytest.warns(LedgerWarning, match="forever here, but the export names none"):
+        clinic.imports.load(file)
     options = "--column", "private_value", "--profile", site.profile_file()
     assert "Private" in invoke("twin", "record", twin, "heat", "--csv", file, *options).output
     assert readers(clinic, twin) == {"pulse": BOTH[:1], "heat": BOTH[:1]}
@@ -110,3 +116,51 @@ def test_a_file_that_is_repeated_with_other_readers_says_who_has_it(
 
 def test_a_retention_that_is_shorter_than_the_samples_age_is_named(site, twin, table):
     assert "kept for 30d" in recorded(site, twin, "pulse", "--csv", table(61), "--keep", "30d")
+
+
+def test_each_exported_series_gets_its_retention_or_a_warning(site, clinic, twin, tmp_path):
+    rows = "pulse,1,30d", "pulse,2,forever", "heat,3,forever", "word,a,7d"
+    lines = [f"{site.now:%Y-%m-%dT%H:%M}:0{at}Z,{twin},{it}" for at, it in enumerate(rows)]
+    (file := tmp_path / "t.csv").write_text(
+        "\n".join(["time,twin,series,private_value,keep", *lines, ""])
+    )
+    plan = clinic.imports.plan(file)
+    assert "names 30d and forever" in str(plan.warnings)
+    assert clinic.imports.run(plan).recorded.samples == 4
+    kept = {it.name: it.latest.keep_days for it in clinic.twins.get(twin).private_series}
+    assert kept == {"pulse": 30, "heat": 0, "word": 7}
+
+
+def test_the_list_of_refused_rows_has_no_private_value(clinic, twin, table, tmp_path):
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    clinic.imports.plan(table(61, 62.125), twin=twin).write_refused(tmp_path / "refused")
+    [_, row] = (tmp_path / "refused").read_text("utf-8").splitlines()
+    assert ",3," in row
+    assert "62.125" not in row
+
+
+_DYING = """
+import os, sys
+from twinledger.client import Identity, connect_sync
+from twinledger.client.importing.journal import Journal
+from twinledger.exchange.temporary import TemporaryFolder
+folder, end, ends = TemporaryFolder(), Journal.end, []
+Journal.end = lambda *terms: os._exit(9) if ends else ends.append(1) or end(*terms)
+identity = Identity.load(sys.argv[1].removesuffix("toml") + "key")
+with connect_sync(profile=sys.argv[1], identity=identity) as ledger:
+    ledger.imports.load(sys.argv[2], twin=sys.argv[3], readers=[])
+"""
+
+
+def test_a_killed_import_is_completed_once_and_its_copies_are_deleted(
+    site, clinic, twin, table, tmp_path, monkeypatch
+):
+    (top := tmp_path / "temporary").mkdir()
+    monkeypatch.setattr(tempfile, "tempdir", str(top))
+    monkeypatch.setenv("TMPDIR", str(top))
+    in_use, file = TemporaryFolder(), table(61, 62, 63, 64)
+    command = [sys.executable, "-c", _DYING, site.profile_file(), file, twin]
+    assert subprocess.run(command, check=False).returncode == 9
+    assert (values(clinic, twin), len([*top.iterdir()])) == ([61, 62], 2)
+    clinic.imports.load(file, twin=twin, readers=[])
+    assert (values(clinic, twin), [*top.iterdir()]) == ([61, 62, 63, 64], [in_use.path])

@@ -1,0 +1,49 @@
+"""Temporary folders for copies of a source, which may hold private values.
+
+Each is locked while it is in use, so the next import can delete those of a killed process.
+"""
+
+import shutil
+import tempfile
+import weakref
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO, Final
+
+from twinledger.files import platform
+
+_PREFIX: Final = "twinledger-import-"
+_LOCK: Final = "lock"
+
+
+class TemporaryFolder:
+    """A folder that is deleted by `close`, or when nothing refers to this object any more."""
+
+    def __init__(self) -> None:
+        self.path: Path = Path(tempfile.mkdtemp(prefix=_PREFIX))
+        (self.path / _LOCK).touch(platform.PRIVATE)
+        lock = (self.path / _LOCK).open("r+b", buffering=0)
+        self._delete = weakref.finalize(self, _delete, self.path, lock)
+        with suppress(OSError):  # some file systems have no locks
+            if platform.try_lock(lock.fileno()):
+                lock.write(b"1")  # an empty file is not locked yet
+
+    def close(self) -> None:
+        """Deletes it."""
+        self._delete()
+
+
+def delete_abandoned() -> None:
+    """Deletes this user's folders whose process has ended."""
+    with suppress(OSError):
+        for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
+            with suppress(OSError):
+                if (folder / _LOCK).stat().st_size and not (folder / _LOCK).is_symlink():
+                    with (folder / _LOCK).open("r+b", buffering=0) as lock:
+                        if platform.is_private(lock.fileno()) and platform.try_lock(lock.fileno()):
+                            _delete(folder, lock)
+
+
+def _delete(folder: Path, lock: BinaryIO) -> None:
+    lock.close()
+    shutil.rmtree(folder, ignore_errors=True)
