@@ -52,11 +52,13 @@ def test_samples_need_a_reader_and_a_grant_and_files_an_own_auditor(ledger):
     for name in ("insurer/granted", "insurer/clerk", "port/granted"):
         ledger.admit(name)
     ledger.admit("insurer/meter", Role.DEVICE)
-    ledger.admit("clinic/auditor", Role.AUDITOR)
+    for name in ("clinic/auditor", "clinic/second"):
+        ledger.admit(name, Role.AUDITOR)
     for member in ("insurer", "port"):
         ward.client.access.grant(ward.twins[0], f"identity:{member}/granted", Permission.READ)
     expected = {
         "clinic/auditor": {*samples, "entries", "chunk", "time_us"},
+        "clinic/second": {*samples, "entries", "chunk"},  # it cannot speak for the first's mirror
         "insurer": {*samples, "entries"},
         "insurer/granted": samples,
         "port": {"entries"},

@@ -91,7 +91,8 @@ def test_all_of_a_new_twin_is_added() -> None:
 
 def test_every_field_of_a_twin_is_compared_or_left_out_on_purpose() -> None:
     compared = {"owner", "model", "retired", "successor", "properties", "relationships"}
-    compared |= {"series", "commands", "contents"}
+    compared |= {"series", "commands", "contents", "private_series"}
     left_out = {"id", "version", "history_head", "height", "partial"}
     left_out |= {"opened"}  # a new private value shows as a new commitment
+    left_out |= {"private_latest"}  # a private sample is no version of its twin
     assert {each.name for each in fields(Twin)} == compared | left_out

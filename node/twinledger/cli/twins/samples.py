@@ -343,6 +343,12 @@ async def _import(
     """Records the samples of a file that the series lacks, or simulates that."""
     _check_not_ahead(ledger, series, file)
     was_private = any(each.is_private for each in (file, *source.readings()))
+    if was_private and sending.privacy.keep_days is None:
+        raise LedgerError(
+            Code.BAD_REQUEST,
+            "the file is an export of private samples, which may have a retention",
+            next_step="Import it, or state the retention with --keep, which may be forever.",
+        )
     privacy = sending.privacy.enforced if was_private else sending.privacy
     if write := await private_write(ledger, twin_id, series, privacy):
         return await _import_private(ledger, twin_id, write, source, file, sending)

@@ -3,8 +3,10 @@
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeVar
 
+from twinledger.consortium.identities import find_identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.roles import Role
@@ -83,12 +85,28 @@ class Serving:
         time_us = await holdings.run(caller.sender, self.held.time_us)
         if request.retired or self.upkeep.erased or not self.upkeep.has_passed:
             await holdings.notifier.reached(request.height)  # nobody confirms in advance
+            await holdings.check(caller.sender, partial(self._require_mirror, request, caller))
             word = MirrorWord(caller.record.identity, request.height, min(request.time_us, time_us))
             kept = None if request.retired else word
             await holdings.run(caller.sender, confirming.mirrors.set, request.mirror, kept)
             for name in [name for name, late in confirming.late.items() if late]:
                 confirming.collect(name)
         return pb.ConfirmErasuresResponse(time_us=time_us)
+
+    def _require_mirror(
+        self, request: pb.ConfirmErasuresRequest, caller: Caller, state: ChainReader
+    ) -> None:
+        """Refuses an auditor that speaks for the mirror of another identity which is still valid."""
+        word, own = self.confirming.mirrors.words().get(request.mirror), caller.record
+        known = find_identity(state, names.IdentityName(word.identity)) if word else None
+        if (
+            known
+            and not known.revoked
+            and known.identity != own.identity
+            and own.role is not Role.ADMIN
+        ):
+            detail = f"the mirror {request.mirror} is {known.identity}, until an admin retires it"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
 
     async def status(
         self, request: pb.GetCollectionStatusRequest, caller: Caller

@@ -77,6 +77,10 @@ def test_an_exported_private_series_does_not_come_back_in_public(site, clinic, t
     with pytest.warns(LedgerWarning, match="forever here, but the export names none"):
         clinic.imports.load(file)
     options = "--column", "private_value", "--profile", site.profile_file()
+    assert (
+        "--keep" in invoke("twin", "record", twin, "p", *map(str, ("--csv", file, *options))).output
+    )
+    options += "--keep", "forever"
     assert "Private" in invoke("twin", "record", twin, "heat", "--csv", file, *options).output
     assert readers(clinic, twin) == {"pulse": BOTH[:1], "heat": BOTH[:1]}
 

@@ -213,7 +213,10 @@ async def test_two_states_are_sent_at_a_time(chain: Chain) -> None:
 async def test_other_members_cannot_take_both_turns_at_the_state(chain: Chain) -> None:
     node = service(chain)
     foreign: Any = SimpleNamespace(
-        sender=AUDITOR.sender, record=SimpleNamespace(member="maker"), is_outdated=False
+        sender=AUDITOR.sender,
+        record=SimpleNamespace(member="maker"),
+        is_outdated=False,
+        lacks_protocol_3=False,
     )
     async with aclosing(state_of(node, foreign)) as first:
         await anext(first)

@@ -20,7 +20,7 @@ def node(certified: int, *, waits: bool = False) -> LedgerService:
     """A service that proves nothing but by what it would prove it."""
     notifier = CommitNotifier[Any](EXECUTED, certified)
 
-    def prove(_request: object, _caller: object) -> pb.ProveResponse:
+    def prove(_request: object, _caller: object, _files: object) -> pb.ProveResponse:
         return pb.ProveResponse(claim=str(notifier.certified_height).encode())
 
     parts: dict[str, Any] = dict.fromkeys(("submission", "chain", "chain_id", "reads"))
