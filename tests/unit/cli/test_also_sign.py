@@ -6,7 +6,8 @@ from tests.unit.cli.written_commands import LEAVES
 
 WITHOUT_TRANSACTIONS = """
     access explain, access list, block get, consortium evidence list, consortium evidence show,
-    consortium allowances, consortium join, consortium plan, consortium profile, consortium proposals,
+    consortium allowances,
+    consortium join, consortium plan, consortium profile, consortium proposals,
     consortium recover, consortium show, content status, export, genesis, identity list, keygen,
     mirror, model check, model export, model generate,
     model list, model prove, model show, model tree, node audit, node backup,

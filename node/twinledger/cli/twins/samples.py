@@ -343,13 +343,7 @@ async def _import(
     """Records the samples of a file that the series lacks, or simulates that."""
     _check_not_ahead(ledger, series, file)
     was_private = any(each.is_private for each in (file, *source.readings()))
-    if was_private and sending.privacy.keep_days is None:
-        raise LedgerError(
-            Code.BAD_REQUEST,
-            "the file is an export of private samples, which may have a retention",
-            next_step="Import it, or state the retention with --keep, which may be forever.",
-        )
-    privacy = sending.privacy.enforced if was_private else sending.privacy
+    privacy = _of_export(sending.privacy) if was_private else sending.privacy
     if write := await private_write(ledger, twin_id, series, privacy):
         return await _import_private(ledger, twin_id, write, source, file, sending)
     file, indexes, changes, left_out = await _lacking(
@@ -399,6 +393,16 @@ def _check_not_ahead(ledger: Ledger, series: str, file: SampleFile) -> None:
     except LedgerError as error:
         line = file.lines[file.times_us.index(latest_us)]
         raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
+
+
+def _of_export(privacy: Privacy) -> Privacy:
+    if privacy.keep_days is None:
+        raise LedgerError(
+            Code.BAD_REQUEST,
+            "the file is an export of private samples, which may have a retention",
+            next_step="Import it, or state the retention with --keep, which may be forever.",
+        )
+    return privacy.enforced
 
 
 async def _import_private(

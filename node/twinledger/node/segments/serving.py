@@ -96,7 +96,7 @@ class Serving:
     def _require_mirror(
         self, request: pb.ConfirmErasuresRequest, caller: Caller, state: ChainReader
     ) -> None:
-        """Refuses an auditor that speaks for the mirror of another identity which is still valid."""
+        """Refuses an auditor that speaks for the mirror of another valid identity."""
         word, own = self.confirming.mirrors.words().get(request.mirror), caller.record
         known = find_identity(state, names.IdentityName(word.identity)) if word else None
         if (
