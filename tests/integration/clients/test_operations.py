@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 from tests.integration.clients.site import Site, fails, messages
 from tests.support.clients.drivers import Client, Driver
 from tests.support.execution.ruling import adopted, definition
-from tests.support.twins.every_operation import EVERY_KIND
+from tests.support.twins.every_operation import EVERY_KIND, SINCE_PROTOCOL_3
 from twinledger.client import Identity, Operation, Role, SyncLedger
 from twinledger.client import operations as op
 from twinledger.v1.governance_pb2 import Propose
@@ -34,11 +34,13 @@ def with_valid_key(operation: Operation) -> Operation:
     return copy
 
 
-CASES = [with_valid_key(each) for each in EVERY_KIND]
+CASES = [with_valid_key(each) for each in EVERY_KIND if each not in SINCE_PROTOCOL_3]
+"""The others are sent in the tests of private series, whose ledger has protocol 3."""
 
 
 def test_every_operation_and_every_kind_of_proposal_has_a_case():
-    assert {each.WhichOneof("kind") for each in CASES} == {*Operation.DESCRIPTOR.fields_by_name}
+    kinds = {each.WhichOneof("kind") for each in EVERY_KIND}
+    assert kinds == {*Operation.DESCRIPTOR.fields_by_name}
     changes = {each.propose.WhichOneof("change") for each in CASES if each.HasField("propose")}
     assert changes == {each.name for each in Propose.DESCRIPTOR.oneofs_by_name["change"].fields}
 

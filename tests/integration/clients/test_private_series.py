@@ -7,6 +7,7 @@ import pytest
 from tests.integration.clients.site import ForeignNode, Site, fails, messages
 from tests.support.clients.drivers import Client, ClientError, Driver
 from tests.support.nodes.lying_node import trusting
+from tests.support.twins.every_operation import SINCE_PROTOCOL_3
 from twinledger.client import SyncLedger, Timestamp, connect
 from twinledger.client import operations as op
 from twinledger.devnet.upgrading import vote_for_newest
@@ -54,3 +55,11 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
         other.call("submit", operations=behind_a_fault)
     assert ledger.linearize() == height
     assert b"a secret" not in proxy.received
+
+
+def test_every_operation_of_protocol_3_gets_the_same_verdict(client: Client, site: Site):
+    for each in SINCE_PROTOCOL_3:
+        operations = each, op.retire_twin("absent")
+        signed = client.call("sign", operations=messages(*operations))
+        with fails(site.node.outcome(site.node.transaction(*operations)), type="Rejected"):
+            client.call("send", transaction=signed["id"])
