@@ -371,7 +371,10 @@ def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
     assert len(proofs) == 16
     # A series' record does not show whether its last author recorded a sample or corrected one.
     reworded = json.loads(json.dumps(proofs).replace("to add any was", "to add or correct any was"))
-    assert [*differences(reworded, site.verify(user, "*.proof"), site.height)] == []
+    # Nor does a proof show whether the series also has private samples.
+    now = json.dumps(site.verify(user, "*.proof")).replace(" public samples of ", " samples of ")
+    now = now.replace(", apart from any private samples,", "")
+    assert [*differences(reworded, json.loads(now), site.height)] == []
     story.make_proofs(user, "later")
     with program(release, site.folder) as auditor:
         assert [code for code, _ in site.verify(auditor, "later-*.proof").values()] == [0] * 8

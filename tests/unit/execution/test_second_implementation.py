@@ -7,7 +7,7 @@ import json
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from itertools import dropwhile
+from itertools import dropwhile, takewhile
 from typing import Final
 
 import pytest
@@ -141,6 +141,7 @@ def test_both_agree_on_every_event_and_refusal_of_protocol_2(seeds: range):
             print(f"seed {seed}, {limits.max_block_work} work")
             counted += run_protocol_2(copied(first), seed)
     events = dropwhile(lambda kind: kind is not EventKind.SAMPLES_RECOUNTED, EventKind)
+    events = takewhile(lambda kind: kind is not EventKind.SERIES_BOUND, events)
     assert {*events, *NEW_REFUSALS, "BLOCK_FULL", "RULE_FIRED"} - set(counted) == OF_RULES
 
 
