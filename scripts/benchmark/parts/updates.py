@@ -9,9 +9,10 @@ import click
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
+from twinledger.consortium.governance import protocol
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import STABLE_VERSION, load_protocol
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
@@ -20,6 +21,8 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.receipt import Receipt
 from twinledger.v1.operation_pb2 import Operation
 
+_PROTOCOL: Final = getattr(protocol, "STABLE_VERSION", max(protocol.KNOWN_VERSIONS))
+"""A commit without a preview has no name for the version of new ledgers."""
 TWINS: Final = 10
 """The twins of a group, whose ids are GROUP-NUMBER."""
 _ROUNDS: Final = 1_500
@@ -45,7 +48,7 @@ def append(chain: Chain, operations: Iterable[Operation]) -> None:
 def use_newest_protocol(chain: Chain) -> None:
     """Has the chain's only member vote for the newest protocol that is no preview."""
     state = chain.stores.chain
-    if (version := STABLE_VERSION) > 1:
+    if (version := _PROTOCOL) > 1:
         ground = ground_of(load_consortium(state), load_protocol(state))
         append(chain, [op.propose(ground, ChangeProtocol(version, chain.height + 2))])
         if load_protocol(state).version != version:

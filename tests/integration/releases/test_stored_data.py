@@ -372,7 +372,7 @@ def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
     # A series' record does not show whether its last author recorded a sample or corrected one.
     reworded = json.loads(json.dumps(proofs).replace("to add any was", "to add or correct any was"))
     # Nor does a proof show whether the series also has private samples.
-    now = json.dumps(site.verify(user, "*.proof")).replace(" public samples of ", " samples of ")
+    now = json.dumps(site.verify(user, "*.proof")).replace(" public sample", " sample")
     now = now.replace(", apart from any private samples,", "")
     assert [*differences(reworded, json.loads(now), site.height)] == []
     story.make_proofs(user, "later")
