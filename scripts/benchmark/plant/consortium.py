@@ -3,6 +3,7 @@
 import asyncio
 import http.client
 import json
+import sqlite3
 import subprocess
 import sys
 import time
@@ -150,15 +151,23 @@ class Consortium:
             content = sum(map(_disk_bytes, folder.rglob("segments")))
             return content + node_bytes(folder / "data", self.node_pid(member))
 
-        node, mirror = of_node(READER), _disk_bytes(self.mirrors[READER].folder)
+        node, folder = of_node(READER), self.mirrors[READER].folder
+        mirror = _disk_bytes(folder) + sum(map(_database_bytes, folder.rglob("*.sqlite")))
         sizes = {"node": node, "mirror": mirror, "reader": node + mirror, "other": of_node(OTHER)}
         return {f"{name}_bytes": size for name, size in sizes.items()}
 
 
 def _disk_bytes(folder: Path) -> int:
-    command = ["du", "-sk", "--exclude=*-wal", "--exclude=*.log", str(folder)]
+    command = ["du", "-sk", "--exclude=*.sqlite*", "--exclude=*.log", str(folder)]
     output = subprocess.run(command, capture_output=True, check=False).stdout  # noqa: S603
     return int(output.split()[0]) * 1024
+
+
+def _database_bytes(file: Path) -> int:
+    """Returns the size of a database, with the pages that are only in its write-ahead log yet."""
+    query = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
+    with closing(sqlite3.connect(f"{file.as_uri()}?mode=ro", uri=True, timeout=60)) as database:
+        return int(database.execute(query).fetchone()[0])
 
 
 async def _until(condition: Callable[[], Awaitable[bool]]) -> None:
