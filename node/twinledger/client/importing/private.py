@@ -40,7 +40,7 @@ _NO_MODELS: Final = defaultdict[str, None](lambda: None)
 
 
 class Held(NamedTuple):
-    """What a series has in some hours.
+    """The samples of a series in some hours.
 
     Attributes:
         by_hour: Its samples, by the start of their hour.

@@ -14,7 +14,7 @@ Keep: TypeAlias = str | timedelta
 
 
 class Privacy(NamedTuple):
-    """What a writer has asked for. Without anything, only a private series gets private samples.
+    """A writer's privacy options. Without any, only a private series gets private samples.
 
     Attributes:
         readers: The named readers, ascending; None unless public series are to become private.

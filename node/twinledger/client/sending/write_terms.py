@@ -1,4 +1,4 @@
-"""What one writer knows of the bindings, rights and models of its series, all at one height.
+"""One writer's copy of the bindings, rights and models of its series, all at one height.
 
 Each question also asks what has changed since the last one. So a steady flush costs one small call,
 however many series it has, and a change has only its twin read again.

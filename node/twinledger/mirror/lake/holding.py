@@ -1,4 +1,4 @@
-"""What the mirror's database says of a lake: what it must lose, and whether its chain stands."""
+"""Looks up which bindings a lake must destroy, and whether its blocks are still on the chain."""
 
 from collections.abc import Iterator
 

@@ -23,7 +23,7 @@ from twinledger.v1.private_series_pb2 import CommitSegment
 
 
 class Outlook(NamedTuple):
-    """What a write would do.
+    """The outcome of a planned write.
 
     Attributes:
         operations: Its operations. The segments have neither root nor file.

@@ -36,7 +36,7 @@ _KNOWN_SERIES_MAX: Final = 200_000
 
 @dataclass(slots=True)
 class _Arrived:
-    """What one segment has for one twin, by series."""
+    """The contents of one segment for one twin, by series."""
 
     samples: defaultdict[str, Samples] = field(default_factory=lambda: defaultdict(Samples))
     corrections: dict[str, list[Correction]] = field(default_factory=dict)

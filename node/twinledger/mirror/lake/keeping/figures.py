@@ -1,4 +1,4 @@
-"""What the lake derives: the sample that each correction meets, and totals.
+"""The lake's derived data: the sample that each correction meets, and totals.
 
 All of it runs within the caller's transaction, so no query sees a correction without its effect.
 """
