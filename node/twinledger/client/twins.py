@@ -266,8 +266,8 @@ class Twins:
             ignore_rules: Make a series private although a rule reads it.
             one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
                 of the first edition sees only the latest sample of each transaction.
-            public: Record a series even if it has the name of a private property. Samples reach
-                every member, and cannot be erased.
+            public: Record a series even if it has the name of a private property, or is new on a
+                twin with private series. Samples reach every member, and cannot be erased.
             allow_commands: Record samples that are more than ten minutes old even if a rule then
                 sends a command or sets a desired value, today.
             timeout_seconds: How long to try each transaction.
@@ -406,7 +406,8 @@ class Twins:
 
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
         each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
-        options are as in `record`, but it never begins an erased series again.
+        options are as in `record`, but it never begins an erased series again. A new series needs
+        `public` only if its name differs from a private one merely in case or separators.
         """
         limits = max_samples, max_age_seconds, timeout_seconds
         options = Consent(public, allow_commands, ignore_rules), Privacy.of(readers, keep, copies)

@@ -34,6 +34,7 @@ from twinledger.client.internal.writing import (
     Run,
     by_twin,
     check_not_ahead,
+    check_stream,
     checked_samples,
     commit,
     conclude,
@@ -143,12 +144,26 @@ class Delivery(Courier):
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
         rows, private = await self._private_rows().split(rows)
+        if self._writer.session.has_protocol_3:
+            rows = await self._intended(rows)
         has_more = await self._send_public(ledger, rows, is_backlog=is_backlog)
         for privacy, own in private.items():
             await self._send_private(privacy, own)
         if not self._store.status.waiting:  # an erasure can end the waiting too
             self._problems.resolve(_HELD)
         return has_more
+
+    async def _intended(self, rows: list[Row]) -> list[Row]:
+        """Sets aside the samples that may be public by an oversight, and returns the other rows."""
+        samples = by_subject(row for row in rows if row.kind == Kind.SAMPLE)
+        public = {own[0][1:3]: own for own in samples.values()}
+        refused = await check_stream(self._writer.session, public, None, self._store.private.series)
+        for series, error in [*refused.items()][:_DETAILED_MAX]:
+            await self._set_aside(public[series], error)
+        if rest := [row for series in [*refused][_DETAILED_MAX:] for row in public[series]]:
+            detail = "a new, public series has nearly the name of a private one"
+            await self._set_aside(rest, LedgerError(Code.BAD_REQUEST, detail))
+        return [row for row in rows if row.kind != Kind.SAMPLE or row[1:3] not in refused]
 
     async def _send_public(self, ledger: Ledger, rows: list[Row], *, is_backlog: bool) -> bool:
         has_properties = any(row.kind == Kind.PROPERTY for row in rows)

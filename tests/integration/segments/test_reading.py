@@ -114,7 +114,7 @@ def test_verified_and_plain_readers_get_samples_totals_and_the_latest_value(ward
 
 def test_readers_get_the_public_past_too_and_others_never_take_it_for_all(ward, ledger, reader):
     twin, others = ward.twins[0], ledger.client("port").twins
-    ward.client.twins.record(twin, {"heat": [(ward.at, 36)]})
+    ward.client.twins.record(twin, {"heat": [(ward.at, 36)]}, public=True)
     ward.client.submit(operations.bind_series(twin, ["heat"], READERS))
     assert reader.twins.get(twin).latest == {"heat": 36}
     ward.client.twins.record(twin, {"heat": [(ward.at + 1, 39)]})

@@ -10,11 +10,9 @@ from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.writing import (
     Privacy,
     audience,
-    current_consent,
     has_private_series,
     writer_of,
 )
-from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     from twinledger.client.internal.writing import PrivateWrite
@@ -41,22 +39,7 @@ async def private_write(
     )
     if write:
         refuse_to_ask("it would hold samples of a private series")
-    elif not current_consent().public:
-        await _require_known(ledger, twin_id, series)
     return write
-
-
-async def _require_known(ledger: Ledger, twin_id: str, series: str) -> None:
-    """Keeps a mistyped name, or a forgotten --for, from publishing a sample."""
-    known = writing.KnownTerms(session_of(ledger), None, binds=True)
-    await known.refresh({twin_id: [series]})
-    if known.twins[twin_id].is_new_beside_private(series):
-        detail = f"{twin_id} has private series, and {series} would be a new, public one"
-        step = (
-            "Check its name. Add --for READER to keep it private, or --public to show it to every"
-            " member for ever. Nothing was sent."
-        )
-        raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
 
 
 async def readership(write: "PrivateWrite", samples: Samples, *, dry_run: bool) -> list[Readership]:

@@ -110,6 +110,7 @@ class Session:
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
         has_protocol_3: Whether a node has said that the members agreed on it.
+        begun_series: Series, each with its twin, that are known to have public samples.
         spared: Until when a node is asked last about private series, by the monotonic clock.
     """
 
@@ -127,6 +128,7 @@ class Session:
     """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
     has_protocol_3: bool = False
+    begun_series: set[tuple[str, str]] = field(default_factory=set)
     spared: dict[Endpoint, float] = field(default_factory=dict)
     _protocol_known_until: float = 0.0
 

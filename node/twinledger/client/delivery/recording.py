@@ -50,10 +50,12 @@ from twinledger.ledger.values import from_wire
 
 if TYPE_CHECKING:
     from twinledger.client.delivery.private import committing, courier
+    from twinledger.client.private_series import oversights
     from twinledger.client.sending import write_terms
 else:
     committing = deferred("twinledger.client.delivery.private.committing")
     courier = deferred("twinledger.client.delivery.private.courier")
+    oversights = deferred("twinledger.client.private_series.oversights")
     write_terms = deferred("twinledger.client.sending.write_terms")
 
 
@@ -171,13 +173,23 @@ class Recorder(Courier):
         private = self._private_courier()
         names, runs = await private.public_among(samples), _runs(samples)
         public: dict[str, dict[str, Samples]] = {}
-        for each in (it for it in runs if it[:2] in names) if names else ():
+        for each in await self._intended([it for it in runs if it[:2] in names]) if names else ():
             public.setdefault(each.twin_id, {})[each.series] = each.samples
         self._unrouted = public
         private.runs = [it for it in runs if it[:2] not in names] if names else runs
         await private.check()
         self._unrouted = {}
         return public
+
+    async def _intended(self, runs: list[Run]) -> list[Run]:
+        """Returns public samples, without those that may be public by an oversight."""
+        question = self._session, [it[:2] for it in runs], self._timeout_seconds
+        if self._receipts is not None:
+            await oversights.check_call(*question)
+            return runs
+        refused = await oversights.check_stream(*question)
+        self._rejected += [Unrecorded(*it[:3], refused[it[:2]]) for it in runs if it[:2] in refused]
+        return [it for it in runs if it[:2] not in refused]
 
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         """Moves the series that have just turned private out of the whole queue."""

@@ -18,6 +18,7 @@ from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.oversights import begins_in_public
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -126,8 +127,8 @@ class PrivatePlan:
 
     def may_be_oversight(self, series: StagedSeries) -> bool:
         """Returns whether a file would begin a public series on a twin with private ones."""
-        twin = self._known.twins[series.twin_id]
-        return not series.is_from_ledger and twin.is_new_beside_private(series.path)
+        has_private = bool(self._known.twins[series.twin_id].number)
+        return has_private and not series.is_from_ledger and begins_in_public(self._terms(series))
 
     def is_bound(self, series: StagedSeries) -> bool:
         """Returns whether a series may have private samples."""

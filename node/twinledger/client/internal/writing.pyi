@@ -68,6 +68,7 @@ from twinledger.client.plans.times import stated_times as stated_times
 from twinledger.client.plans.times import time_warning as time_warning
 from twinledger.client.plans.twin_models import TwinModels as TwinModels
 from twinledger.client.plans.writer import Writer as Writer
+from twinledger.client.private_series.oversights import check_stream as check_stream
 from twinledger.client.private_series.privacy import AS_BOUND as AS_BOUND
 from twinledger.client.private_series.privacy import Keep as Keep
 from twinledger.client.private_series.privacy import Privacy as Privacy

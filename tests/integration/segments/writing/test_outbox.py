@@ -68,6 +68,19 @@ def test_a_private_reading_keeps_its_readers_and_shuts_out_earlier_releases(
         deliver(Reading(twin, "name", site.now, SECRET, Kind.PROPERTY), readers=INSURER)
 
 
+def test_a_lookalike_of_a_private_series_is_set_aside_even_if_it_is_put_first(
+    site, clinic, new_twin, deliver, caplog
+):
+    twin = new_twin("Stretcher")
+    status, _ = deliver(
+        Reading(twin, "Heart Rate", site.now, 1),
+        Reading(twin, "battery", site.now, 2),
+        Reading(twin, "heart_rate", site.now, 3, readers=INSURER),
+    )
+    assert (status.rejected, caplog.text.count("battery begins in PUBLIC")) == (1, 1)
+    assert clinic.twins.get(twin).latest == {"battery": 2, "heart_rate": 3}
+
+
 def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(
     site, clinic, twin, path, deliver
 ):

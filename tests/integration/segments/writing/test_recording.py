@@ -72,6 +72,16 @@ def test_a_writer_who_may_not_read_and_names_nobody_writes_to_the_readers(site, 
     assert SECRET.encode() not in b"".join(raw for each in blocks for raw in each.transactions)
 
 
+def test_a_call_begins_a_public_series_beside_private_ones_only_if_it_says_so(site, clinic, twin):
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    with refused(Code.BAD_REQUEST, "heat would be a new, public one") as caught:
+        clinic.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 1.0)]})
+    assert len(caught.value.unrecorded) == 2
+    clinic.twins.record(twin, {"heat": [(site.now, 2.0)]}, public=True)
+    clinic.twins.record(twin, {"heat": [(site.now, 3.0)]})
+    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([], [2.0, 3.0])
+
+
 def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clinic, twin):
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
 

@@ -11,6 +11,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
+from twinledger.client.private_series.oversights import check_call
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
@@ -46,14 +47,17 @@ class PrivateWrite:
     async def of(
         cls, writer: Writer, twin_id: str, series: str, privacy: Privacy, *, may_begin: bool
     ) -> Self | None:
-        """Returns None if the samples are public. Without readers the ledger needs protocol 3."""
+        """Returns None if the samples are public. It needs protocol 3; raises as `check_call`."""
         wanted = {
             str(names.twin_id(twin_id)): [names.path(series, writer.session.limits.max_path_depth)]
         }
         courier = PrivateCourier(
             writer, privacy, None, seen_height=None if may_begin else 0, is_strict=True
         )
-        return None if await courier.public_among(wanted) else cls(writer, courier, twin_id, series)
+        if public := await courier.public_among(wanted):
+            await check_call(writer.session, public, None)
+            return None
+        return cls(writer, courier, twin_id, series)
 
     async def check(self, samples: Samples, *, dry_run: bool = False) -> Outlook:
         """Raises unless all of one or more samples would count. No value leaves this process."""
