@@ -4,6 +4,6 @@ The format is ``docs/formats/lake.md``. The mirror reads them with DuckDB, and o
 writes them. Neither library is loaded until the member holds a collection.
 
 Reading, in this order: `manifest` (which files count), `statements` (their columns, as SQL),
-`engine` (DuckDB), `holding` (what the member must not have) and `snapshot` (what queries use).
+`engine` (DuckDB), `integrity` (checksums), `holding` (lost bindings) and `snapshot` (queries).
 Writing: `keeping`, with `messages` and `node_calls`. For operators: `report` and `checking`.
 """

@@ -7,6 +7,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
 from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.lake.integrity import is_intact
 from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
 from twinledger.twins.private.days import find_day
 
@@ -19,7 +20,7 @@ def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> li
     with lake_errors(folder):
         with closing(Manifest(folder)) as manifest:
             files, days = manifest.files("true"), manifest.run("SELECT collection, day FROM days")
-        files = [each for each in files if not each.is_intact(folder)]
+        files = [each for each in files if not is_intact(folder, each)]
         days = [at for at in map(DayId._make, days) if not _has_its_entries(database, folder, at)]
         with closing(Manifest(folder)) as manifest:  # a compaction may have replaced one
             files = [each for each in files if manifest.files("id = ?", each.id)]

@@ -8,7 +8,6 @@ import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from enum import StrEnum
-from hashlib import file_digest
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -45,7 +44,7 @@ CREATE INDEX segments_to_retry ON segments (retry_us) WHERE retry_us IS NOT NULL
 CREATE TABLE omissions (collection, day, segment, author, code, first_key, last_key, hours);
 CREATE INDEX omissions_by_segment ON omissions (collection, day, segment);
 CREATE TABLE files (
-    id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, part, rows, bytes, sha256,
+    id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, part, rows, size, checksums,
     first_slot, last_slot, first_us, last_us, last_height, is_summed
 );
 CREATE INDEX files_by_day ON files (kind, day, collection, last_slot, first_slot);
@@ -90,7 +89,7 @@ class Head(NamedTuple):
 
 
 class DayRow(NamedTuple):
-    """What the lake knows of a day.
+    """The lake's record of a day.
 
     Attributes:
         segments: How many entries it has.
@@ -125,8 +124,8 @@ class File(NamedTuple):
     run: int = 0
     part: int = 0
     rows: int = 0
-    bytes: int = 0
-    sha256: str = ""
+    size: int = 0
+    checksums: bytes = b""
     first_slot: int = 0
     last_slot: int = 0
     first_us: int = 0
@@ -143,13 +142,6 @@ class File(NamedTuple):
     def name(self) -> str:
         """Its path below the lake's folder."""
         return f"{self.day}/{self.kind}-{self.id}.parquet"
-
-    def is_intact(self, folder: Path) -> bool:
-        """Returns whether it is in a lake's folder as it was written."""
-        try:
-            return hash_of(folder / self.name) == self.sha256
-        except FileNotFoundError:
-            return False
 
 
 class Manifest:
@@ -275,12 +267,6 @@ class Manifest:
 
 def _connect(path: Path | str) -> sqlite3.Connection:
     return sqlite3.connect(path, isolation_level=None, check_same_thread=False)
-
-
-def hash_of(path: Path) -> str:
-    """Returns a file's SHA-256, in hex."""
-    with path.open("rb") as file:
-        return file_digest(file, "sha256").hexdigest()
 
 
 def damaged(folder: Path, problem: str) -> LedgerError:

@@ -1,4 +1,4 @@
-"""What the lake's writer asks of the node. The mirror makes these calls, since it has the key."""
+"""The calls of the lake's writer to the node. The mirror makes them, since it has the key."""
 
 import asyncio
 import time

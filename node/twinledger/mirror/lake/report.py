@@ -1,4 +1,4 @@
-"""What an operator wants to know of a lake. It all comes from the manifest."""
+"""A lake's status for its operator. It all comes from the manifest."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -27,7 +27,7 @@ class LakeReport:
         unsealed_days: The past days of collections with a segment that no seal covers.
         disputed_days: Those whose newest seal is disputed.
         series_to_erase: The bindings that it hides, and that files may still have.
-        problem: What holds some of its work up; None if nothing does.
+        problem: The reason why some of its work waits, or None.
     """
 
     height: int = 0
@@ -52,7 +52,7 @@ def read_report(manifest: Manifest, now_us: int) -> LakeReport:
     return LakeReport(
         manifest.head.height,
         manifest.value("SELECT sum(rows) FROM files WHERE kind = ?", Kind.SAMPLES) or 0,
-        manifest.value("SELECT sum(bytes) FROM files") or 0,
+        manifest.value("SELECT sum(size) FROM files") or 0,
         count("segments WHERE version IS NULL"),
         count(f"({omitted} WHERE code = ?)", MISSING),
         count(f"({omitted} WHERE code != ?)", MISSING),

@@ -28,7 +28,7 @@ from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
 from twinledger.mirror.lake.holding import is_on_chain, lost_slots
-from twinledger.mirror.lake.integrity import Integrity
+from twinledger.mirror.lake.integrity import require_intact
 from twinledger.mirror.lake.manifest import (
     FOLDER_NAME,
     OF_DAY,
@@ -76,20 +76,21 @@ class Snapshot:
     """
 
     def __init__(
-        self,
-        manifest: Manifest,
-        engine: Engine,
-        integrity: Integrity,
-        connection: Connection,
-        now_us: int,
+        self, manifest: Manifest, engine: Engine, connection: Connection, now_us: int
     ) -> None:
         self._manifest, self._engine, self._connection = manifest, engine, connection
-        self._state, self._now_us, self._integrity = StoredState(connection), now_us, integrity
+        self._state, self._now_us = StoredState(connection), now_us
         self.version, self.height, self._block_height, _, self._member = manifest.head
         self._collection = cache(partial(find_collection, self._state))
         self._binding = cache(partial(find_binding, self._state))
         self._entry = cache(manifest.entry)
         self._hidden: dict[str, list[int]] = {}
+        self._scanned: set[tuple[File, int, int]] = set()
+
+    def check_again(self) -> None:
+        """Raises DATABASE_DAMAGED if a file has changed while it was read."""
+        for part in self._scanned:
+            require_intact(self._manifest.folder, *part)
 
     def rows(self, query: str, parameters: Sequence[object] = ()) -> list[Any]:
         """Returns the rows of a DuckDB query, within the time limit of the database's snapshot."""
@@ -299,9 +300,12 @@ class Snapshot:
     def _scan(
         self, kind: Kind, files: list[File], slots: list[int] | None, condition: str = "true"
     ) -> str:
-        for file in files:
+        # DuckDB skips the row groups outside this range, by the statistics in the footer.
+        first, last = (slots[0], slots[-1]) if slots else (0, INT_MAX)
+        for part in {(file, first, last) for file in files} - self._scanned:
             refuse_when_late(self._connection)
-            self._integrity.require(file)
+            require_intact(self._manifest.folder, *part)
+            self._scanned.add(part)
         collections = {each.collection for each in files}
         if hidden := sorted(slot for each in collections for slot in self._hidden_in(each)):
             condition += f" AND NOT {among('slot', hidden)}"
@@ -333,7 +337,6 @@ class Lake:
         self.head = Head()
         self._database = database
         self._engine = Engine(self.folder, _THREADS)
-        self._integrity = Integrity(self.folder)
         self._changed = asyncio.Event()
 
     @contextmanager
@@ -350,7 +353,9 @@ class Lake:
                     if not is_on_chain(newer, manifest.head):
                         detail = "its private samples are not yet compared with its blocks"
                         raise LedgerError(Code.MIRROR_NOT_READY, detail)
-            yield Snapshot(manifest, self._engine, self._integrity, connection, now_us)
+            snapshot = Snapshot(manifest, self._engine, connection, now_us)
+            yield snapshot
+            snapshot.check_again()
 
     async def wait_beyond(self, version: int) -> int:
         """Waits until the lake has a greater version, and returns that."""

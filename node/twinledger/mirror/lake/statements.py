@@ -10,15 +10,15 @@ from typing import Final
 
 from twinledger.mirror.lake.manifest import File, Kind
 
-_PLACE: Final = dict.fromkeys(("slot", "time_us", "segment", "position", "height"), "BIGINT")
+_ADDRESS: Final = dict.fromkeys(("slot", "time_us", "segment", "position", "height"), "BIGINT")
 _VALUE: Final = {"type": "VARCHAR", "number": "DOUBLE", "text": "VARCHAR", "json": "VARCHAR"}
 _CHANGE: Final = {"withdrawn": "BOOLEAN", "old_json": "VARCHAR", "reason": "VARCHAR"}
 TARGET: Final = {f"target_{name}": "BIGINT" for name in ("slot", "segment", "position", "height")}
 _COUNTS: Final = dict.fromkeys(("first_us", "samples", "numbers"), "BIGINT")
 COLUMNS: Final[dict[str, dict[str, str]]] = {
-    Kind.SAMPLES: _PLACE | _VALUE,
-    Kind.CORRECTIONS: _PLACE | _VALUE | _CHANGE | TARGET,
-    Kind.TOTALS: _PLACE | _VALUE | _COUNTS | dict.fromkeys(("min", "max", "sum"), "DOUBLE"),
+    Kind.SAMPLES: _ADDRESS | _VALUE,
+    Kind.CORRECTIONS: _ADDRESS | _VALUE | _CHANGE | TARGET,
+    Kind.TOTALS: _ADDRESS | _VALUE | _COUNTS | dict.fromkeys(("min", "max", "sum"), "DOUBLE"),
 }
 _SAMPLE: Final = ", ".join(COLUMNS[Kind.SAMPLES])
 _LISTED_MAX: Final = 32
@@ -52,10 +52,10 @@ def corrected(samples: str, corrections: str | None) -> str:
     """Returns samples after their corrections, with the column `corrected_height`."""
     if corrections is None:
         return f"(SELECT *, NULL::BIGINT AS corrected_height FROM {samples})"
-    place = ", ".join(f"s.{name}" for name in _PLACE)
+    address = ", ".join(f"s.{name}" for name in _ADDRESS)
     value = ", ".join(f'if(c.slot IS NULL, s.{name}, c.{name}) AS "{name}"' for name in _VALUE)
     return f"""(
-        SELECT {place}, {value}, c.height AS corrected_height FROM {samples} s LEFT JOIN (
+        SELECT {address}, {value}, c.height AS corrected_height FROM {samples} s LEFT JOIN (
             FROM {corrections} QUALIFY 1 = row_number() OVER (
                 PARTITION BY target_slot, time_us, target_segment, target_position
                 ORDER BY slot DESC, segment DESC, position DESC)

@@ -4,12 +4,14 @@ import copy
 import random
 from concurrent.futures import Future
 from hashlib import sha256
+from itertools import groupby
 
 import pytest
 from pyarrow import parquet
 
 from tests.support.execution.chain import START_US as T
 from tests.support.execution.protocol_3 import THEM
+from tests.support.ledger.refusals import refused
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -264,3 +266,38 @@ def test_a_changed_file_that_still_parses_reaches_no_answer(site, owner, finder)
     owner.catch_up(HOUR_US * (finder == "totals"))
     with owner.snapshot() as lake:
         assert lake.rows(f"SELECT sum FROM {lake.totals(None)}") == [(1.0,)]
+
+
+def flip(path, offset):
+    raw = bytearray(path.read_bytes())
+    raw[offset] ^= 4
+    path.write_bytes(raw)
+
+
+def test_a_flipped_bit_fails_only_the_queries_that_would_read_it(site, owner, monkeypatch):
+    monkeypatch.setattr(store, "GROUP_ROWS", 2)
+    site.record({slot: [(T, 1.5), (T + 1, 2.5)] for slot in (site.a, site.b, site.c)})
+    owner.catch_up()
+    path, outcomes = next(owner.lake.folder.glob("*/samples*")), []
+    for offset in range(4, path.stat().st_size, 41):
+        flip(path, offset)
+        try:
+            outcomes.append(owner.values(site.b))
+        except LedgerError as error:
+            outcomes.append(error.code)
+        flip(path, offset)
+    assert [each for each, _ in groupby(outcomes)] == [[1.5, 2.5], Code.DATABASE_DAMAGED] * 2
+
+
+def test_damage_during_a_read_reaches_no_answer_and_no_merge(site, owner):
+    site.record({site.a: [(T, 1.0)]})
+    owner.catch_up()
+    (file,) = owner.manifest.files_of("samples", site.at)
+    next(tables := owner.keeper.work.store.read([file]))
+    with refused(Code.DATABASE_DAMAGED), owner.snapshot() as lake:
+        lake.samples(None)
+        flip(owner.lake.folder / file.name, 30)
+    with refused(Code.DATABASE_DAMAGED):
+        next(tables, None)
+    owner.catch_up()
+    assert owner.values() == [1.0]

@@ -38,7 +38,6 @@ def _erase_in(work: Work, file: File, slots: list[int]) -> None:
     near = slots[bisect_left(slots, file.first_slot) : bisect_right(slots, file.last_slot)]
     if not near:
         return
-    store.require_intact(file)
     query = f"SELECT 1 FROM {store.scan(Kind(file.kind), [file], among('slot', near))} LIMIT 1"
     if store.rows(query):
         erased = ints(near)

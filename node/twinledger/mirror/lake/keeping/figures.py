@@ -35,8 +35,6 @@ def apply_corrections(work: Work, day: int, samples: list[File], corrections: li
     store = work.store
     if not (files := store.manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, day)):
         return
-    for each in files:
-        store.require_intact(each)
     every = store.scan(Kind.CORRECTIONS, files)
     moments = f"""(SELECT {_MOMENT} FROM {store.scan(Kind.CORRECTIONS, corrections)} UNION
         SELECT {_MOMENT} FROM {store.scan(Kind.SAMPLES, samples)}
@@ -120,8 +118,6 @@ def sum_day(store: Store, at: DayId, recounted: Sequence[int] = ()) -> None:
     manifest, chosen = store.manifest, among("slot", recounted)
     files = manifest.files_of(Kind.SAMPLES, at)
     fresh = [each for each in files if not each.is_summed]
-    for each in fresh + manifest.files_of(Kind.TOTALS, at):
-        store.require_intact(each)
     samples = store.scan(Kind.SAMPLES, fresh, f"NOT {chosen}")
     if recounted:
         near = [

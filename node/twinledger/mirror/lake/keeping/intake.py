@@ -111,7 +111,7 @@ def retry_later(work: Work, at: DayId, number: int, now_us: int) -> None:
 
 @dataclass(slots=True, repr=False)
 class _Batch:
-    """What one transaction adds to a day."""
+    """The rows and omissions that one transaction adds to a day."""
 
     hidden: set[int]
     samples: list[pa.Table] = field(default_factory=list)

@@ -55,8 +55,8 @@ def sample_table(leaves: Sequence[Leaf], heights: Mapping[int, int], segment: in
         owners = pa.LargeListArray.from_arrays(starts, times).value_parent_indices()
     positions = pc.subtract(pc.cumulative_sum(pa.repeat(1, len(times)), -1), starts.take(owners))
     values = _value_columns(list(chain.from_iterable([each.values for each in leaves])))
-    place = [slots, times, segments, positions, blocks]
-    return pa.table([*place, *values], schema=SCHEMAS[Kind.SAMPLES])
+    address = [slots, times, segments, positions, blocks]
+    return pa.table([*address, *values], schema=SCHEMAS[Kind.SAMPLES])
 
 
 def _value_columns(values: list[Any]) -> list[Any]:
@@ -79,10 +79,10 @@ def correction_table(leaves: Iterable[Leaf], heights: Mapping[int, int]) -> pa.T
         for segment, notes in groupby(leaf.notes, lambda note: note[4]):
             for position, note in enumerate(notes):
                 change, reason = read_correction(note[:4])
-                place = slot_of(leaf.key), change.time_us, segment, position, heights[segment]
+                address = slot_of(leaf.key), change.time_us, segment, position, heights[segment]
                 new = NO_VALUE if change.withdrawn else sample_columns(change.new)
                 old = columns(change.old)[-1]
-                rows.append((*place, *new, change.withdrawn, old, reason, None, None, None, None))
+                rows.append((*address, *new, change.withdrawn, old, reason, None, None, None, None))
     return table_of(Kind.CORRECTIONS, rows)
 
 
@@ -126,9 +126,9 @@ def merged(runs: Iterable[Iterator[pa.Table]]) -> Iterator[pa.Table]:
     heads = {run: table for run in runs if (table := next(run, None)) is not None}
     sizes = {run: len(table) for run, table in heads.items()}
     while heads:
-        border, parts = min(_place(table, -1) for table in heads.values()), []
+        border, parts = min(_sort_key(table, -1) for table in heads.values()), []
         for run, table in list(heads.items()):
-            count = bisect_right(range(len(table)), border, key=partial(_place, table))
+            count = bisect_right(range(len(table)), border, key=partial(_sort_key, table))
             parts.append(table.slice(0, count))
             heads[run] = table.slice(count)
             if len(heads[run]) * 2 < sizes[run] and (more := next(run, None)) is not None:
@@ -138,6 +138,6 @@ def merged(runs: Iterable[Iterator[pa.Table]]) -> Iterator[pa.Table]:
         yield in_order(parts) if len(parts) > 1 else parts[0]
 
 
-def _place(table: pa.Table, row: int) -> tuple[int, int, int]:
+def _sort_key(table: pa.Table, row: int) -> tuple[int, int, int]:
     slot, time_us, segment = (table.column(each)[row].as_py() for each in range(3))
     return slot, time_us // HOUR_US, segment

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import lru_cache, partial
+from hashlib import sha256
 from itertools import chain, compress
 from typing import Final
 
@@ -19,7 +20,7 @@ from twinledger.mirror.database.values import sample_of, value_of
 from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, is_hidden
 from twinledger.mirror.lake.keeping.rows import leaves_of, pc
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, SUMMARIZED, DayId, Kind, hash_of
+from twinledger.mirror.lake.manifest import MISSING, SUMMARIZED, DayId, Kind
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SEAL, SegmentFile
 from twinledger.segments.leaves import Leaf, Omission, bad_segment
@@ -35,6 +36,7 @@ from twinledger.twins.private.keys import (
 )
 
 _SLICE_ROWS: Final = 1 << 15
+_HASHED_BYTES: Final = 1 << 20
 
 
 class Verdict(Enum):
@@ -134,7 +136,7 @@ class SealCopy:
     at: DayId
     seal: Seal
     file: SegmentFile
-    is_original: bool
+    is_original: Callable[[], bool]
     hidden: set[int]
 
     def pages(self) -> Iterator[list[Leaf]]:
@@ -147,7 +149,7 @@ class SealCopy:
                 [it for it in page.leaves if slot_of(it.key) not in self.hidden] if page else []
             )
             if page is None or any(each.blank for each in leaves):
-                raise _unreadable(self.is_original)
+                raise _unreadable(self.is_original())
             yield leaves
 
     def add_omissions(self, leaves: Iterable[Leaf], omissions: list[Omission]) -> None:
@@ -181,15 +183,21 @@ def fetched(work: Work, at: DayId, seal: Seal) -> Iterator[SealCopy]:
         raise bad_segment("the seal's digest is not its day's")
     with work.store.temporary() as path, path.open("rb") as source:
         work.finish(work.start(NodeCalls.download, at, seal, path))
-        is_original = hash_of(path) == seal.file.hex()
+        size = path.stat().st_size
 
         def read(start: int, length: int) -> bytes:
             return os.pread(source.fileno(), length, start)
 
+        def is_original() -> bool:  # asked again after a fault, which could be this disk's
+            digest = sha256()
+            for start in work.paced(range(0, size, _HASHED_BYTES)):
+                digest.update(read(start, _HASHED_BYTES))
+            return digest.digest() == seal.file
+
         try:
-            file = SegmentFile(read, path.stat().st_size, seal.root, SEAL, is_original=is_original)
+            file = SegmentFile(read, size, seal.root, SEAL, is_original=is_original())
         except LedgerError:
-            raise _unreadable(is_original) from None
+            raise _unreadable(is_original()) from None
         yield SealCopy(work, at, seal, file, is_original, set(manifest.hidden(at.collection)))
 
 

@@ -6,9 +6,10 @@ after a mere compaction, because its samples may be erased later.
 
 import logging
 import os
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from itertools import chain, count, filterfalse, groupby, islice
+from itertools import chain, count, groupby, islice
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,9 +20,9 @@ from twinledger.files import platform
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
-from twinledger.mirror.lake.integrity import Integrity
+from twinledger.mirror.lake.integrity import checksums, is_intact, take_suspect
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, merged, pc
-from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged, hash_of
+from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged
 
 GROUP_ROWS: Final = 1 << 17
 """A query for one series reads a whole row group."""
@@ -32,6 +33,7 @@ _READ_ROWS_MIN: Final = 1_024
 _READS_OF_GROUP: Final = 8
 _DELTAS: Final = ("slot", "time_us", "segment", "position", "height")
 _ZEROS: Final = bytes(1 << 20)
+_FILE_NAME: Final = re.compile(r"/(\d+/\w+-\d+\.parquet)'")
 _TEMPORARY: Final = "temporary"
 
 _logger = logging.getLogger(__name__)
@@ -52,7 +54,7 @@ class Store:
         self.pinned: set[int] = set()
         self.to_retake: set[DayId] = set()
         self._engine = Engine(folder, threads=1, megabytes=2_000)
-        self._integrity = Integrity(folder)
+        self._scanned: dict[str, File] = {}
         self._created: set[Path] = set()
         self._dropped: set[Path] = set()
         last = self.manifest.value("SELECT max(id) FROM files") or 0
@@ -91,6 +93,7 @@ class Store:
         file = File(next(self._ids), kind, at.collection, at.day, at.day)
         path, rows = self._create(file.name), 0
         slots, times, heights = list[int](), list[int](), list[int]()
+        parts = list[tuple[int, int, int]]()
         options: dict[str, Any] = {
             "use_dictionary": [name for name in SCHEMAS[kind].names if name not in _DELTAS],
             "column_encoding": dict.fromkeys(_DELTAS, "DELTA_BINARY_PACKED"),
@@ -105,10 +108,11 @@ class Store:
                     rows += len(group)
                     for name, seen in (("slot", slots), ("time_us", times), ("height", heights)):
                         seen.extend(pc.min_max(group[name]).as_py().values())
+                    parts.append((output.tell(), slots[-2], slots[-1]))
             output.flush()
             platform.sync(output.fileno())
         platform.sync_directory(path.parent)
-        file = file._replace(rows=rows, bytes=path.stat().st_size, sha256=hash_of(path))
+        file = file._replace(rows=rows, size=path.stat().st_size, checksums=checksums(path, parts))
         file = file._replace(first_slot=min(slots), last_slot=max(slots), last_height=max(heights))
         return file._replace(first_us=min(times), last_us=max(times))
 
@@ -138,25 +142,33 @@ class Store:
         for file in new:
             self.manifest.insert("files", file)
 
-    def require_intact(self, file: File) -> None:
+    def _require_intact(self, file: File) -> None:
         """Raises DATABASE_DAMAGED for a file that has changed, and has its day taken again."""
-        if not file.is_intact(self.folder):
+        if not is_intact(self.folder, file):
             _logger.warning("%s is damaged, so its day is taken in again", file.name)
             self.to_retake.add(file.at)
             raise damaged(self.folder, f"{file.name} is not as it was written")
 
+    @contextmanager
+    def _checking(self, files: list[File]) -> Iterator[None]:
+        """Checks files before and after they are read."""
+        for file in files:
+            self._require_intact(file)
+        yield
+        for file in files:
+            self._require_intact(file)
+
     def check_suspect(self) -> None:
         """Has a day taken again in which a query has found a changed file."""
-        if file_id := self._integrity.take_suspect():
+        if file_id := take_suspect(self.folder):
             for file in self.manifest.files("id = ?", file_id):
                 with suppress(LedgerError):
-                    self.require_intact(file)
+                    self._require_intact(file)
 
     def read(self, files: Iterable[File]) -> Iterator[pa.Table]:
         """Yields the rows of files in small tables. No damage passes into a new file or a seal."""
         for file in files:
-            self.require_intact(file)
-            with parquet.ParquetFile(self.folder / file.name) as source:
+            with self._checking([file]), parquet.ParquetFile(self.folder / file.name) as source:
                 for group in range(source.num_row_groups):
                     rows = source.metadata.row_group(group).num_rows // _READS_OF_GROUP + 1
                     size = max(rows, _READ_ROWS_MIN)
@@ -173,21 +185,22 @@ class Store:
         finally:
             self.pinned -= runs.keys()
 
-    def scan(self, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
-        """Returns the query for the rows of some files. No damage passes into totals."""
-        files = list(files)
-        for file in filterfalse(self._integrity.is_intact, files):
-            self.require_intact(file)
+    def scan(self, kind: Kind, files: Sequence[File], condition: str = "true") -> str:
+        """Returns the query for the rows of some files. It must run before the next pause."""
+        self._scanned.update((each.name, each) for each in files)
         return statements.scan(self.folder, kind, files, condition)
+
+    def _files_in(self, query: str) -> list[File]:
+        return [self._scanned[name] for name in {*_FILE_NAME.findall(query)}]
 
     def rows(self, query: str) -> list[Any]:
         """Returns the rows of a DuckDB query."""
-        with self._engine.cursor() as cursor:
+        with self._checking(self._files_in(query)), self._engine.cursor() as cursor:
             return list(cursor.execute(query).fetchall())
 
     def write_query(self, kind: Kind, at: DayId, query: str) -> list[File]:
         """Writes the rows of a DuckDB query as a run."""
-        with self._engine.cursor() as cursor:
+        with self._checking(self._files_in(query)), self._engine.cursor() as cursor:
             batches = cursor.sql(query).to_arrow_reader(GROUP_ROWS // _READS_OF_GROUP + 1)
             return self.write(kind, at, (pa.Table.from_batches([each]) for each in batches))
 
@@ -196,6 +209,7 @@ class Store:
 
         While no job is writing, it also destroys those that never came to count.
         """
+        self._scanned.clear()
         if is_idle:
             self._dropped |= {each for each in self._created if not self._is_listed(each)}
             self._created.clear()

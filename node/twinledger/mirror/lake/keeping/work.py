@@ -1,4 +1,4 @@
-"""What all jobs of the lake's writer share."""
+"""The context that all jobs of the lake's writer share."""
 
 import traceback
 from collections.abc import Awaitable, Callable, Iterable, Iterator
@@ -178,5 +178,5 @@ def without_values(raised: Exception) -> LedgerError:
     if isinstance(raised, LedgerError):
         return raised
     frames = traceback.extract_tb(raised.__traceback__)[-3:]
-    places = ", ".join(f"{each.name}:{each.lineno}" for each in frames)
-    return LedgerError(Code.INTERNAL, f"{type(raised).__name__} in {places}")
+    lines = ", ".join(f"{each.name}:{each.lineno}" for each in frames)
+    return LedgerError(Code.INTERNAL, f"{type(raised).__name__} in {lines}")

@@ -52,7 +52,7 @@ class Logged(NamedTuple):
 
     @property
     def arrival(self) -> tuple[int, int, bool]:
-        """What `arrivals.marks` needs of it."""
+        """Its form for `arrivals.marks`."""
         return self.time_us, ARRIVALS + self.height, True
 
 
