@@ -72,9 +72,8 @@ def test_a_client_reads_while_it_keeps_writing(what: str) -> None:
             world.run(read_while_writing(world, ledger))
 
 
-@pytest.mark.slow
-def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world) -> None:
-    timeout = max(0.3 / world.network.round_trip_s, 1.5)
+def failovers(world: SimulatedWorld) -> list[float]:
+    """Kills the leader three times, and returns the round trips of each first write."""
     took = []
     for _ in range(3):
         leader = world.leader
@@ -83,7 +82,23 @@ def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world)
             took.append(round_trips(world, world.write(ledger)))
         world.start(leader)
         world.check()
-    _, usual, longest = sorted(took)
+    return took
+
+
+@pytest.mark.slow
+def test_the_same_kills_take_the_same_time_in_every_run() -> None:
+    runs = []
+    for _ in range(2):
+        with simulated(round_trip_s=0.6, tick_ms=20) as world:
+            world.check()
+            runs.append(failovers(world))
+    assert runs[0] == runs[1]
+
+
+@pytest.mark.slow
+def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world) -> None:
+    timeout = max(0.3 / world.network.round_trip_s, 1.5)
+    _, usual, longest = sorted(failovers(world))
     assert usual <= 6 + timeout
     assert longest <= 7 + timeout  # election timeouts are drawn at random
 

@@ -2,7 +2,8 @@
 
 It replaces the functions of `grpc` and `grpc.aio` with which this project opens channels and
 servers. Messages take `DELAY_S` and arrive in order. A handshake compares certificates as TLS
-would.
+would. Calls and servers are kept in dicts: the order of a set depends on addresses in memory, and
+with it the outcome of an election.
 """
 
 import asyncio
@@ -71,7 +72,7 @@ class Server:
     handlers: Sequence[Any]
     machine: Machine | None = field(default_factory=ON.get)
     credentials: Credentials | None = None
-    calls: "set[Call]" = field(default_factory=set)
+    calls: "dict[Call, None]" = field(default_factory=dict)
     stopped: bool = False
 
     def add_insecure_port(self, address: str) -> int:
@@ -83,7 +84,7 @@ class Server:
         return 1
 
     async def start(self) -> None:
-        self.network.servers.add(self)
+        self.network.servers[self] = None
 
     async def stop(self, grace: float | None) -> None:
         self.network.stop_listening(self)
@@ -126,7 +127,7 @@ class Channel:
     credentials: Credentials | None
     name: str | None
     machine: Machine | None = field(default_factory=ON.get)
-    calls: "set[Call]" = field(default_factory=set)
+    calls: "dict[Call, None]" = field(default_factory=dict)
     server: Server | None = None
     peer: str = ""
     _state: grpc.ChannelConnectivity = grpc.ChannelConnectivity.IDLE
@@ -229,7 +230,7 @@ class Call:
 
     def begin(self, requests: Any, timeout: float | None) -> None:
         loop = asyncio.get_running_loop()
-        self.channel.calls.add(self)
+        self.channel.calls[self] = None
         if timeout is not None:
             self._deadline = loop.call_later(timeout, self._late)
         self._own.append(loop.create_task(self._run(requests)))
@@ -240,7 +241,7 @@ class Call:
             return
         server = self.server = self.channel.server
         assert server is not None
-        server.calls.add(self)
+        server.calls[self] = None
         self.up.send(self._arrive)
         self._connected.set()
         if not self.streams:
@@ -302,7 +303,7 @@ class Call:
         finally:
             for done in context.done:
                 done(context)
-            server.calls.discard(self)
+            server.calls.pop(self, None)
         later_s = self.channel.network.late_s(self.channel.machine)
         self.down.send(self._finish, *context.end, later_s=later_s)
 
@@ -319,7 +320,7 @@ class Call:
         if self.served is not None:
             self.served.cancel()
         if self.server is not None:
-            self.server.calls.discard(self)
+            self.server.calls.pop(self, None)
         self._finish(grpc.StatusCode.UNAVAILABLE, reason)
 
     # The client's side.
@@ -337,7 +338,7 @@ class Call:
         if self.end is not None:
             return
         self.end = (code, details, trailing)
-        self.channel.calls.discard(self)
+        self.channel.calls.pop(self, None)
         self.responses.put_nowait(_OVER)
         if self._deadline is not None:
             self._deadline.cancel()
@@ -426,7 +427,7 @@ class Network:
     """The servers by address, and the delays between machines."""
 
     listening: dict[str, Server] = field(default_factory=dict)
-    servers: set[Server] = field(default_factory=set)
+    servers: dict[Server, None] = field(default_factory=dict)
     """All running servers: one whose port was taken over by another still answers its calls."""
     round_trip_s: float = 0.0
     """The round trip between any two nodes, on top of `DELAY_S`. Clients have no such delay."""
@@ -445,7 +446,7 @@ class Network:
 
     def forget(self, server: Server) -> None:
         self.stop_listening(server)
-        self.servers.discard(server)
+        self.servers.pop(server, None)
 
     async def cut_off(self, machine: Machine) -> None:
         """Ends all calls to and from a machine that is gone, as its peers' kernels would."""
