@@ -73,7 +73,7 @@ def step(
     """
     agreed = load_consortium(state)
     height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
-    refuse_unknown_protocol(state, height, knows)
+    protocol = refuse_unknown_protocol(state, height, knows)
     own = OwnState(state)
     judge = BlockJudge(own, height, time_us, chain_id, agreed, Meter.of(state, height, time_us))
     for transaction in _candidates(block, prepared, agreed.limits, chain_id):
@@ -83,6 +83,9 @@ def step(
     if block.configuration is not None:
         _record_votes(own, judge, block.configuration, parent, chain_id)
     _count_one_change(judge.draft, state)
+    begun = protocol.after_block(height)
+    if begun is not protocol and judge.draft.changed(PROTOCOL_KEY) is None:
+        judge.draft.put(PROTOCOL_KEY, begun.encode())
     tree = update_trees(state, Branch(parent.state_root, parent.height), height, judge.draft)
     return _seal(parent, block, time_us, judge, tree)
 

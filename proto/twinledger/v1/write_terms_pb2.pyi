@@ -154,7 +154,9 @@ global___TwinWriteTerms = TwinWriteTerms
 
 @typing.final
 class SeriesWriteTerms(google.protobuf.message.Message):
-    """The terms of one series. A caller without any right to it gets no owner, reader or model."""
+    """The terms of one series. A caller without any right to it gets no owner, reader or model. Unless it
+    once could write the series, it gets only `is_private`, and a `next` with the refusal.
+    """
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -165,6 +167,7 @@ class SeriesWriteTerms(google.protobuf.message.Message):
     MANAGES_FIELD_NUMBER: builtins.int
     RESTRICTED_FIELD_NUMBER: builtins.int
     HAS_PUBLIC_FIELD_NUMBER: builtins.int
+    RESEMBLES_FIELD_NUMBER: builtins.int
     is_private: builtins.bool
     """Whether it takes no public samples."""
     number: builtins.int
@@ -175,6 +178,8 @@ class SeriesWriteTerms(google.protobuf.message.Message):
     """With `next`: whether the owner has erased or unshared a series of the twin."""
     has_public: builtins.bool
     """With `next`: whether the series has public samples."""
+    resembles: builtins.str
+    """With `next`: a private series of the twin whose name differs only in case or separators."""
     @property
     def bindings(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BindingWriteTerms]:
         """Its bindings, by their numbers."""
@@ -193,9 +198,10 @@ class SeriesWriteTerms(google.protobuf.message.Message):
         manages: builtins.bool = ...,
         restricted: builtins.bool = ...,
         has_public: builtins.bool = ...,
+        resembles: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["next", b"next"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "restricted", b"restricted"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "resembles", b"resembles", "restricted", b"restricted"]) -> None: ...
 
 global___SeriesWriteTerms = SeriesWriteTerms
 

@@ -2301,6 +2301,7 @@ class Transaction:
 
     def change_protocol(self, change: Map) -> None:
         agreed = get(self.state, "protocol") or {"version": 1, "activation_height": 0}
+        agreed = agreed | {"version": max(agreed["version"], agreed.get("before", 1))}
         need(change["version"] > agreed["version"])
         need(change["activation_height"] > self.height >= agreed["activation_height"])
         new = {name: change[name] for name in ("version", "activation_height")}

@@ -307,6 +307,7 @@ class LedgerOfBothVersions(LedgerWithRules):
     def _execute_transactions(self, transactions: Any) -> list[bytes]:
         agreed = get(self.state, "protocol") or {"version": 1, "activation_height": 0}
         self.version = agreed["version" if self.height >= agreed["activation_height"] else "before"]
+        self.version = max(self.version, agreed.get("before", 1))
         return super()._execute_transactions(transactions)
 
     def read(self, raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:

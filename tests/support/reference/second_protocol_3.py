@@ -190,6 +190,9 @@ class Records(Allowances):
         private, twin = get(before, own), get(before, f"twin/{m.twin_id}")
         work = is_sold * (120 * len(private["series"]) + self.size(m.twin_id) // 8)
         self.pay_capped(400 + self.weight(own) + 250 * len(private["collections"]) + work)
+        if is_sold:
+            need(len(private["series"]) <= 1_536 and self.size(m.twin_id) <= 2 * MIB)
+            need(all(len(self.bindings(m.twin_id, it)) <= 240 for it in private["series"]))
         self.note_in(private["collections"], private)
         terms = {"model": twin["model"], "retired": twin["retired"], "previous": private["changed"]}
         terms["policy"] = before.get(f"policy/{m.twin_id}", b"")
@@ -200,8 +203,10 @@ class Records(Allowances):
                 each.sold = each.sold or self.height
             if bindings != self.bindings(m.twin_id, name):
                 self.put_bindings(m, private, name, bindings)
-        emptied = {"collections": [], "restricted": False} if is_sold else {}
-        self.put_salted(own, private | emptied | {"changed": self.height})
+        if is_sold:
+            private |= {"collections": [], "restricted": False}
+            private |= {"sold_series": len(private["series"]), "sold_size": self.size(m.twin_id)}
+        self.put_salted(own, private | {"changed": self.height})
 
     def default_of(self, twin: Map) -> Any:
         if not (entries := get(self.state, key := f"private-models/{twin['owner']}")):
@@ -263,6 +268,7 @@ class Readers(Records):
     def pay_for_series(self, m: Any) -> Map:
         """Charges, and returns the twin's `private-twin/`."""
         new = {"changed": 0, "collections": [], "number": 0, "restricted": False, "series": []}
+        new |= {"sold_series": 0, "sold_size": 0}
         private: Map = get(self.state, key := f"private-twin/{m.twin_id}") or new
         used = {each.collection for name in m.series for each in self.bindings(m.twin_id, name)}
         work = self.weight(key) + 250 * len(private["collections"]) + 500 * len(used)
@@ -310,7 +316,8 @@ class Readers(Records):
             current = [each.collection for each in bindings if not each.ended and not each.closed]
             if current == [new.collection]:
                 continue
-            need((m.replaces or not current) and len(bindings) < 128)
+            need((m.replaces or not current) and len(bindings) < 256)
+            need(sum(not each.sold for each in bindings) < 100)
             record = get(self.state, f"private/{m.twin_id}/telemetry/{name}")
             need(not (record and m.as_of) or record["origin"]["height"] <= m.as_of)
             old[name] = self.bindings(m.twin_id, name)
@@ -335,6 +342,8 @@ class Readers(Records):
     def need_steps(self, m: Any, name: str, old: list[Binding], private: Map, default: Any) -> None:
         owner, size = self.record_of(m.twin_id)["owner"], self.size(m.twin_id)
         series, collections = len(private["series"]), len(private["collections"])
+        need(series <= 2_048)
+        series, size = series - private["sold_series"], size - private["sold_size"]
         need(series <= 1_024 and collections <= 64 and size <= MIB)
         is_default = default == [[*m.readers], m.keep_days]
         is_new = not old and f"telemetry/{m.twin_id}/{name}" not in self.state
@@ -357,13 +366,15 @@ class Readers(Records):
         need(self.record_of(m.twin_id))
         private, twin = self.pay_for_series(m), self.twin(m, m.twin_id, retired=True)
         owner, gone = m.former_owner or twin["owner"], set(getattr(m, "readers", ()))
-        changed, has_room = set(), self.size(m.twin_id) <= MIB
+        changed, size = set(), self.size(m.twin_id)
+        has_room = size - private["sold_size"] * (owner == twin["owner"]) <= MIB
         for name in m.series:
             need(owner == twin["owner"] or self.speaks(owner, 1))
             if owner == twin["owner"]:
                 self.need_manager(m.twin_id, name)
                 private["restricted"] = True
             bindings = self.bindings(m.twin_id, name)
+            sold = sum(bool(each.sold) for each in bindings)
             reached = [each for each in bindings if each.owner == owner and not each.erased]
             need(reached := [each for each in reached if not gone or gone & each.left])
             for each in reached:
@@ -371,6 +382,7 @@ class Readers(Records):
                 if gone:
                     heir = self.remove(m, name, each)
                     fits = each.sold or len({*private["collections"], heir.collection}) <= 128
+                    fits = fits and len(bindings) - (0 if each.sold else sold) < 200
                     if not each.closed and has_room and fits and len(bindings) < 256:
                         self.use(private, heir)
                         bindings.append(heir)
@@ -380,6 +392,8 @@ class Readers(Records):
                 each.closed = each.closed or self.height
             self.put_bindings(m, private, name, bindings)
         self.note_in(changed, private, erases=True)
+        if owner != twin["owner"]:
+            private["sold_size"] += self.size(m.twin_id) - size
         self.put_salted(f"private-twin/{m.twin_id}", private)
         return self.update(m.twin_id, twin, "SERIES_UNSHARED" if gone else "SERIES_ERASED")
 
@@ -505,6 +519,12 @@ class Version3(Readers):
 
 class LedgerOfAllVersions(Counting, LedgerOfBothVersions):
     """A chain that knows version 3 too."""
+
+    def _write_twin_roots(self, before: State) -> None:
+        agreed = get(self.state, "protocol")
+        if agreed and agreed["version"] == 3 and self.height >= agreed["activation_height"]:
+            self.state = self.state | {"protocol": encode(agreed | {"version": 2, "before": 3})}
+        super()._write_twin_roots(before)
 
     def read(self, raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
         if self.version == 3:

@@ -84,7 +84,7 @@ def used_key(member: str) -> bytes:
 
 @frozen
 class Use:
-    """What a member with an allowance has used.
+    """The bytes that a member with an allowance has used.
 
     Attributes:
         daily_bytes: Its allowance.

@@ -2,6 +2,10 @@
 
 The genesis file says which version is in force at first. A node that does not know a version stops
 before that version's first block, which it would execute by different rules than the other nodes.
+
+A client of release 1.1.0 gives a rule the second edition only if it proves that exactly version 2
+is in force. So the first block of version 3 writes a leaf that no vote can make: `version` 2, with
+`before` 3. That release reads it as version 2, and later ones as version 3.
 """
 
 from __future__ import annotations
@@ -24,6 +28,7 @@ STABLE_VERSION: Final = 2
 """The version with which a new ledger begins. Later ones are previews, which only a vote brings."""
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)
+_MASKED: Final = 3
 
 
 @frozen
@@ -33,7 +38,7 @@ class Protocol:
     Attributes:
         version: The newest version that was agreed on.
         activation_height: The first block of that version.
-        before: The version of the blocks below that height.
+        before: The version of the blocks below that height; 3 once version 3 has had a block.
     """
 
     version: int = 1
@@ -70,15 +75,27 @@ class Protocol:
             )
         return Protocol(change.version, change.activation_height, self.version)
 
+    def after_block(self, height: int) -> Protocol:
+        """Returns the leaf at the end of a block."""
+        if self.before < _MASKED == self.at(height):
+            return Protocol(_MASKED, self.activation_height, _MASKED)
+        return self
+
+    @property
+    def reads_as_2(self) -> bool:
+        """Whether version 3 is in force, and release 1.1.0 takes it for version 2."""
+        return self.before == self.version == _MASKED
+
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
-        return _FORM.encode(self.activation_height, self.before, self.version)
+        version = 2 if self.reads_as_2 else self.version
+        return _FORM.encode(self.activation_height, self.before, version)
 
     @classmethod
     def decode(cls, raw: bytes) -> Protocol:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
         activation_height, before, version = split_leaf(_FORM, raw)
-        return cls(version, activation_height, before)
+        return cls(max(version, before), activation_height, before)
 
 
 GENESIS_PROTOCOL: Final = Protocol()
@@ -92,14 +109,15 @@ def load_protocol(state: StateView) -> Protocol:
 
 def refuse_unknown_protocol(
     state: StateView, height: int, knows: Collection[int] = KNOWN_VERSIONS
-) -> None:
-    """Raises PROTOCOL_UNKNOWN if this program does not know a block's protocol version.
+) -> Protocol:
+    """Returns the protocol; raises PROTOCOL_UNKNOWN if this program cannot execute a block.
 
     Args:
         state: The state exactly before the block.
         height: The block's height.
         knows: The versions that this program knows.
     """
-    version = load_protocol(state).at(height)
-    if version not in knows:
+    protocol = load_protocol(state)
+    if (version := protocol.at(height)) not in knows:
         raise LedgerError(Code.PROTOCOL_UNKNOWN, f"version {version} from height {height} on")
+    return protocol

@@ -98,7 +98,7 @@ class _WithoutContent:
     twins: set[TwinId] = field(default_factory=set)
     paths: dict[TwinId, set[str]] = field(default_factory=dict)
     without_series: set[TwinId] = field(default_factory=set)
-    """What is learnt for the `SeriesScreen`."""
+    """The twins without a private series or a default, for the `SeriesScreen`."""
     _added: int = 0
 
     def has(self, value: PlainValue) -> bool:

@@ -78,14 +78,14 @@ def use_known_code(receipt: block_pb2.Receipt, protocol: int) -> None:
 def refuse_first_edition(transaction: Transaction) -> LedgerError | None:
     """Returns the refusal of a rule that release 1.1.0 may have given the wrong edition.
 
-    It makes a text without an edition one of the second only under exactly protocol 2.
+    It does so between the last block before protocol 3 and the first one under it.
     """
     for each in transaction.operations:
         if each.kind is KINDS["add_rule"] and each.protocol == 1:
             return LedgerError(
                 Code.PROTOCOL_UNKNOWN,
-                "under protocol 3 this client takes a rule for one of edition 1. The node is fine:"
-                ' add the line "edition 2" to the rule, or upgrade this client',
+                "until protocol 3 has had a block, this client takes a rule for one of edition 1."
+                ' The node is fine: add the line "edition 2", or try again after any other write',
             )
     return None
 

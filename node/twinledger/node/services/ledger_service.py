@@ -7,6 +7,7 @@ from functools import partial
 from typing import ClassVar, Final
 
 from twinledger.consortium.convictions import convictions
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.evidence import Evidence, decode_evidence
@@ -99,6 +100,7 @@ class LedgerService:
         """Returns a collector of outcomes. It reads stored ones in the caller's turn."""
         run, sender = self.readers.run, caller.sender
         misreads_rules = caller.lacks_protocol_3 and not caller.is_outdated
+        misreads_rules = misreads_rules and not load_protocol(self.chain.newest).reads_as_2
         return Outcomes(
             self.submission,
             lambda locations: run(sender, settled, self.chain, locations),

@@ -218,8 +218,8 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, MEMBER_NOT_FOUND, ALREADY_OWNER, PARTY_MISSING, RULES_NOT_AGREED or
-            TOO_MANY_ACCEPTED.
+            VERSION_MISMATCH, MEMBER_NOT_FOUND, ALREADY_OWNER, PARTY_MISSING, RULES_NOT_AGREED,
+            TOO_MANY_ACCEPTED or TOO_MANY_SERIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)

@@ -32,6 +32,7 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.private import bindings, changing, contracts, defaults
 from twinledger.twins.private.bindings import PrivateSeries, PrivateTwin, SeriesBinding
 from twinledger.twins.private.collections import EVERY_MEMBER, Change, Collection
+from twinledger.twins.private.keys import BINDING_END, SERIES_END
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules, require_parties
@@ -49,8 +50,9 @@ from twinledger.v1.private_series_pb2 import (
 SERIES_MAX: Final = 1_024
 COLLECTIONS_MAX: Final = 64
 BYTES_MAX: Final = 1_048_576
-"""The private series, the collections and the bytes of `private/` records of one twin."""
-BINDINGS_MAX: Final = 128
+"""The private series, collections and bytes of `private/` records that an owner adds to a twin."""
+BINDINGS_MAX: Final = 100
+"""The bindings that an owner adds to a series. Unsharing may double them."""
 KEEP_DAYS_MAX: Final = 40_000
 MODELS_BYTES_MAX: Final = 49_152
 
@@ -130,6 +132,7 @@ class _Edit:
         self.before = {
             name: bindings.find_private_series(state, twin.twin_id, name) for name in message.series
         }
+        self.size_before = tallies.private_bytes(state, twin.twin_id)
         self.readings: contracts.Readings = {}
         self._origin = origin_of(context, optional(message, "observed_at_us"))
         if not context.rebuilding:
@@ -177,8 +180,8 @@ class _Edit:
     def require_parties(self, series: str, must_sign: Callable[[str], bool]) -> None:
         rules = {it: rule for rule, each in self.readings.get(series, {}).items() for it in each}
         if needed := tuple(sorted(filter(must_sign, rules))):
-            is_shown = self.guard.shows_twin(series_leaf_key(series))
-            rule = rules[needed[0]] if is_shown else "a rule"
+            is_visible = self.guard.shows_twin(series_leaf_key(series))
+            rule = rules[needed[0]] if is_visible else "a rule"
             action = f"{rule} reads {self.part(series)}, and this narrows who gets it"
             require_parties(self.state, Terms(parties=needed), self.context, action)
 
@@ -292,8 +295,9 @@ def _check_changed(
             _require_consent(edit, name, message, is_default=is_default)
     if not _is_within(edit, SERIES_MAX, COLLECTIONS_MAX, BYTES_MAX):
         detail = (
-            f"{edit.twin.twin_id} may have {SERIES_MAX:,} private ones, with {COLLECTIONS_MAX}"
-            f" lists of readers, in records of {BYTES_MAX:,} bytes"
+            f"an owner may give {edit.twin.twin_id} {SERIES_MAX:,} private ones, up to"
+            f" {SERIES_END:,} in all, with {COLLECTIONS_MAX} lists of readers, in records of"
+            f" {BYTES_MAX:,} bytes"
         )
         raise LedgerError(Code.TOO_MANY_SERIES, detail)
 
@@ -310,16 +314,23 @@ def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
             kept = f"{current.keep_days:,} days" if current.keep_days else "ever"
             detail += f" is for {', '.join(current.readers)}, and kept for {kept}"
         raise LedgerError(Code.READERS_DIFFER, detail)
-    if len(series.bindings) >= BINDINGS_MAX:
-        detail = f"the readers of {edit.part(name)} may be named {BINDINGS_MAX} times"
+    if len(series.bindings) >= min(_sold_count(series) + BINDINGS_MAX, BINDING_END):
+        detail = (
+            f"an owner may name the readers of {edit.part(name)} {BINDINGS_MAX} times, and all"
+            f" its owners {BINDING_END} times"
+        )
         raise LedgerError(Code.TOO_MANY_SERIES, detail)
+
+
+def _sold_count(series: PrivateSeries) -> int:
+    return sum(each.sold > 0 for each in series.bindings)
 
 
 def _is_within(edit: _Edit, series: int, collections: int, size: int) -> bool:
     return (
-        len(edit.private.series) <= series
+        len(edit.private.series) <= min(edit.private.sold_series + series, SERIES_END)
         and len(edit.private.collections) <= collections
-        and tallies.private_bytes(edit.state, edit.twin.twin_id) <= size
+        and tallies.private_bytes(edit.state, edit.twin.twin_id) <= edit.private.sold_size + size
     )
 
 
@@ -383,6 +394,14 @@ def _begin_restricting(
     return edit, MemberName(owner), [each for each in edit.before.values() if each is not None]
 
 
+def _end_restricting(edit: _Edit, owner: str, changed: set[str], kind: EventKind) -> Event:
+    if owner != edit.twin.owner:  # a seller's changes take none of the buyer's room
+        grown = tallies.private_bytes(edit.state, edit.twin.twin_id) - edit.size_before
+        edit.private = replace(edit.private, sold_size=edit.private.sold_size + grown)
+    edit.finish(sorted(changed), erases=True)
+    return store_update(edit.state, edit.twin, edit.context, kind)
+
+
 def erase(state: StateDraft, message: EraseSeries, context: Context) -> Event:
     """Ends, closes and erases one owner's bindings of series.
 
@@ -400,8 +419,7 @@ def erase(state: StateDraft, message: EraseSeries, context: Context) -> Event:
                 after[position] = replace(changing.ended(it, context), closed=closed, erased=height)
                 changed.add(it.collection)
         edit.store(series.name, series.number, after)
-    edit.finish(sorted(changed), erases=True)
-    return store_update(state, edit.twin, context, EventKind.SERIES_ERASED)
+    return _end_restricting(edit, owner, changed, EventKind.SERIES_ERASED)
 
 
 def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Event:
@@ -411,10 +429,12 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
         LedgerError: as `erase`, or BAD_READERS or PARTY_MISSING.
     """
     edit, owner, named = _begin_restricting(state, message, context)
-    has_room = tallies.private_bytes(state, edit.twin.twin_id) <= BYTES_MAX
+    sold_size = edit.private.sold_size if owner == edit.twin.owner else 0
+    has_room = edit.size_before - sold_size <= BYTES_MAX
     height, lost, changed = context.height, frozenset(message.readers), set[str]()
     for series in named:
         after, losses = [*series.bindings], set[tuple[str, ...]]()
+        most = min(_sold_count(series) + 2 * BINDINGS_MAX, BINDING_END)
         for position, it in enumerate(series.bindings):
             if it.owner != owner or lost.isdisjoint(present := it.present_readers):
                 continue
@@ -422,13 +442,12 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
             after[position] = replace(it, closed=it.closed or height, removed=removed)
             changed.add(it.collection)
             losses.add(present)
-            if has_room and not it.closed and len(after) < 2 * BINDINGS_MAX:
+            if has_room and not it.closed and len(after) < (2 * BINDINGS_MAX if it.sold else most):
                 after += _successor(edit, it, after[position].present_readers)
         if not context.rebuilding:
             _check_losses(edit, series.name, owner, sorted(losses), lost)
         edit.store(series.name, series.number, after)
-    edit.finish(sorted(changed), erases=True)
-    return store_update(state, edit.twin, context, EventKind.SERIES_UNSHARED)
+    return _end_restricting(edit, owner, changed, EventKind.SERIES_UNSHARED)
 
 
 def _successor(edit: _Edit, it: SeriesBinding, readers: tuple[str, ...]) -> list[SeriesBinding]:

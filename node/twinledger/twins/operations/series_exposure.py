@@ -107,7 +107,7 @@ class _Course:
             name = fleet_name(value.model)
             self._models[name], self._verdicts = defaults.PrivateModel(name, (), 0), {}
         elif message in (CreateTwin, MigrateTwin, TransferTwin):
-            owner, model = self._place(value.twin_id)
+            owner, model = self._owner_and_model(value.twin_id)
             is_sold = message is TransferTwin
             self._moved[value.twin_id] = (
                 (value.new_owner, model) if is_sold else (owner, value.model)
@@ -116,13 +116,13 @@ class _Course:
 
     def is_private(self, twin_id: TwinId, series: str) -> bool:
         if twin_id not in self._verdicts:
-            owner, model = self._place(twin_id)
+            owner, model = self._owner_and_model(twin_id)
             added = self._models if owner == self.member else {}
             models = {**defaults.load_private_models(self.state, owner), **added}
             default = defaults.default_among(self.state, models, model)
             self._verdicts[twin_id] = default is not None or has_default(self.state, twin_id)
         return self._verdicts[twin_id] or tallies.is_private_series(self.state, twin_id, series)
 
-    def _place(self, twin_id: TwinId) -> tuple[str, str]:
+    def _owner_and_model(self, twin_id: TwinId) -> tuple[str, str]:
         twin = find_twin(self.state, twin_id)
         return self._moved.get(twin_id, (twin.owner, twin.model) if twin else (self.member, ""))

@@ -25,7 +25,14 @@ TWIN_NUMBERS: Final[bytes] = b"twin-number/"
 
 PRIVATE_SERIES_FORM: Final[MapForm] = MapForm(bindings=list, number=int, origin=dict, salt=bytes)
 _TWIN_FORM: Final = MapForm(
-    changed=int, collections=list, number=int, restricted=bool, salt=bytes, series=list
+    changed=int,
+    collections=list,
+    number=int,
+    restricted=bool,
+    salt=bytes,
+    series=list,
+    sold_series=int,
+    sold_size=int,
 )
 _BINDING_TYPES: Final[list[type]] = [str, list, int, int, int, int, int, int, list, int, int]
 _LEAF_PREFIX: Final = "private/telemetry/"
@@ -179,6 +186,8 @@ class PrivateTwin:
         collections: The collections of their bindings since its last transfer.
         changed: The last height that changed its terms; 0 if none has.
         restricted: Whether its owner has erased or unshared one, so that no mere writer may bind.
+        sold_series: How many of its series are from before its last transfer.
+        sold_size: The bytes of their records that former owners have caused.
     """
 
     number: int
@@ -186,19 +195,25 @@ class PrivateTwin:
     collections: tuple[str, ...] = ()
     changed: int = 0
     restricted: bool = False
+    sold_series: int = 0
+    sold_size: int = 0
 
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
-        return _TWIN_FORM.encode(
-            self.changed, [*self.collections], self.number, self.restricted, salt, [*self.series]
-        )
+        head = self.changed, [*self.collections], self.number, self.restricted
+        return _TWIN_FORM.encode(*head, salt, [*self.series], self.sold_series, self.sold_size)
 
     @classmethod
     def decode(cls, raw: bytes) -> PrivateTwin:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
-        changed, collections, number, restricted, _, series = split_leaf(_TWIN_FORM, raw)
+        changed, collections, number, restricted, _, series, *sold = split_leaf(_TWIN_FORM, raw)
         return cls(
-            number, tuple(map(str, series)), tuple(map(str, collections)), changed, restricted
+            number,
+            tuple(map(str, series)),
+            tuple(map(str, collections)),
+            changed,
+            restricted,
+            *sold,
         )
 
 

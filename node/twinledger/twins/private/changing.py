@@ -8,6 +8,7 @@ from typing import Final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateDraft, StateView
 from twinledger.twins import tallies
 from twinledger.twins.change import chained_salt, origin_of
@@ -24,6 +25,10 @@ SERIES_WORK: Final = 120
 """The cost of a series' record, without its bindings."""
 BYTES_PER_WORK: Final = 8
 _TERMS_WORK: Final = 400
+SOLD_SERIES_MAX: Final = 1_536
+SOLD_BINDINGS_MAX: Final = 240
+SOLD_BYTES_MAX: Final = 2 << 20
+"""The most that a transfer hands on. It leaves the buyer room, and bounds the transfer's time."""
 
 
 def charge_capped(context: Context, work: int) -> None:
@@ -113,14 +118,21 @@ def _with_kept_terms(
 def sell_series(
     state: StateDraft, twin: TwinRecord, context: Context, observed_at_us: int | None
 ) -> None:
-    """Does as `keep_terms` for a transfer, and ends the periods of the twin's seller."""
+    """Does as `keep_terms` for a transfer, and ends the periods of the twin's seller.
+
+    Raises:
+        LedgerError: TOO_MANY_SERIES if the buyer would lack room to record the twin's series.
+    """
     twin_id = twin.twin_id
     if not (size := tallies.private_bytes(state, twin_id)):
         return
     work = SERIES_WORK * tallies.private_count(state, twin_id) + size // BYTES_PER_WORK
     private = _with_kept_terms(state, twin, context, work)
     origin, height = origin_of(context, observed_at_us), context.height
+    _require_room(twin_id, len(private.series), SOLD_SERIES_MAX, "private series")
+    _require_room(twin_id, size, SOLD_BYTES_MAX, "bytes that name readers")
     for series in bindings.private_series_of(state, twin_id):
+        _require_room(twin_id, len(series.bindings), SOLD_BINDINGS_MAX, "periods in one series")
         if not all(each.sold for each in series.bindings):
             sold = [
                 it if it.sold else replace(ended(it, context), sold=height)
@@ -128,7 +140,18 @@ def sell_series(
             ]
             after = PrivateSeries(series.name, series.number, tuple(sold), origin)
             store_series(state, twin_id, after, context)
-    store_twin(state, twin_id, replace(private, collections=(), restricted=False), context)
+    count, size = len(private.series), tallies.private_bytes(state, twin_id)
+    private = replace(private, collections=(), restricted=False, sold_series=count, sold_size=size)
+    store_twin(state, twin_id, private, context)
+
+
+def _require_room(twin_id: str, used: int, most: int, unit: str) -> None:
+    if used > most:
+        detail = (
+            f"{twin_id} has over {most:,} {unit}, which leaves a buyer too little room to record"
+            " it; retire it with a successor, and transfer that"
+        )
+        raise LedgerError(Code.TOO_MANY_SERIES, detail)
 
 
 def keep_fleet(state: StateDraft, member: str, context: Context) -> None:

@@ -6,6 +6,7 @@ earlier state, so the present one keeps them, as a list that is linked by height
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -93,22 +94,26 @@ class TwinTerms:
 def terms_before(
     state: StateView, twin_id: TwinId, binding: SeriesBinding, height: int
 ) -> TwinTerms:
-    """Returns the terms of a binding before a block from 1, given that state or any later one.
+    """Returns the terms of a binding before a block from 1, given that state or any later one."""
+    return next(each for each in all_terms(state, twin_id, binding) if height in each.heights)
+
+
+def all_terms(state: StateView, twin_id: TwinId, binding: SeriesBinding) -> Iterator[TwinTerms]:
+    """Yields the terms of a binding, the newest first.
 
     A sale freezes them, so that the seller's late samples count and the buyer adds none.
     """
     twin = TwinRecord.decode(twin_id, state.get(twin_key(twin_id)) or b"")
-    private = find_private_twin(state, twin_id)
+    twin, private = replace(twin, owner=binding.owner), find_private_twin(state, twin_id)
     former: dict[bytes, bytes] = {}
     changed, last = binding.sold or (private.changed if private else 0), INT_MAX
-    while changed >= min(height, binding.sold or height):
-        terms = FormerTerms.decode(state.get(former_terms_key(twin_id, changed)) or b"")
-        twin = replace(twin, model=terms.model, retired=terms.retired)
-        former[policy_key(twin_id)] = terms.policy
-        last, changed = last if changed == binding.sold else changed, terms.previous
     fleet = fleet_changed(state, binding.owner)
-    while fleet >= height:
-        last = min(last, fleet)
-        fleet, former[fleet_key(binding.owner)] = _former_fleet(state, binding.owner, fleet)
-    heights = range(max(changed, fleet) + 1, last + 1)
-    return TwinTerms(replace(twin, owner=binding.owner), heights, state, former)
+    while last:
+        if changed and changed in (last, binding.sold):
+            terms = FormerTerms.decode(state.get(former_terms_key(twin_id, changed)) or b"")
+            twin = replace(twin, model=terms.model, retired=terms.retired)
+            changed, former[policy_key(twin_id)] = terms.previous, terms.policy
+        if fleet == last:
+            fleet, former[fleet_key(binding.owner)] = _former_fleet(state, binding.owner, fleet)
+        yield TwinTerms(twin, range(max(changed, fleet) + 1, last + 1), state, {**former})
+        last = max(changed, fleet)

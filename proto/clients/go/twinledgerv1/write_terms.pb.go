@@ -324,7 +324,8 @@ func (x *TwinWriteTerms) GetSeries() []*SeriesWriteTerms {
 	return nil
 }
 
-// The terms of one series. A caller without any right to it gets no owner, reader or model.
+// The terms of one series. A caller without any right to it gets no owner, reader or model. Unless it
+// once could write the series, it gets only `is_private`, and a `next` with the refusal.
 type SeriesWriteTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether it takes no public samples.
@@ -340,7 +341,9 @@ type SeriesWriteTerms struct {
 	// With `next`: whether the owner has erased or unshared a series of the twin.
 	Restricted bool `protobuf:"varint,6,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	// With `next`: whether the series has public samples.
-	HasPublic     bool `protobuf:"varint,7,opt,name=has_public,json=hasPublic,proto3" json:"has_public,omitempty"`
+	HasPublic bool `protobuf:"varint,7,opt,name=has_public,json=hasPublic,proto3" json:"has_public,omitempty"`
+	// With `next`: a private series of the twin whose name differs only in case or separators.
+	Resembles     string `protobuf:"bytes,8,opt,name=resembles,proto3" json:"resembles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -422,6 +425,13 @@ func (x *SeriesWriteTerms) GetHasPublic() bool {
 		return x.HasPublic
 	}
 	return false
+}
+
+func (x *SeriesWriteTerms) GetResembles() string {
+	if x != nil {
+		return x.Resembles
+	}
+	return ""
 }
 
 // A binding, as docs/formats/protocol-3.md defines it, with its terms for the next block.
@@ -871,7 +881,7 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"\x0eTwinWriteTerms\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x19\n" +
 	"\buntil_us\x18\x02 \x01(\x03R\auntilUs\x127\n" +
-	"\x06series\x18\x03 \x03(\v2\x1f.twinledger.v1.SeriesWriteTermsR\x06series\"\x96\x02\n" +
+	"\x06series\x18\x03 \x03(\v2\x1f.twinledger.v1.SeriesWriteTermsR\x06series\"\xb4\x02\n" +
 	"\x10SeriesWriteTerms\x12\x1d\n" +
 	"\n" +
 	"is_private\x18\x01 \x01(\bR\tisPrivate\x12\x16\n" +
@@ -883,7 +893,8 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"restricted\x18\x06 \x01(\bR\n" +
 	"restricted\x12\x1d\n" +
 	"\n" +
-	"has_public\x18\a \x01(\bR\thasPublic\"\xa3\x02\n" +
+	"has_public\x18\a \x01(\bR\thasPublic\x12\x1c\n" +
+	"\tresembles\x18\b \x01(\tR\tresembles\"\xa3\x02\n" +
 	"\x11BindingWriteTerms\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\areaders\x18\x02 \x03(\tR\areaders\x12\x1b\n" +

@@ -22,7 +22,9 @@ from tests.support.reference.comparison import Both
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.roles import Role
+from twinledger.twins import tallies
 from twinledger.twins.access_rules import Permission
+from twinledger.twins.private.bindings import find_private_twin
 from twinledger.twins.private.days import find_day
 
 BOTH = [UTILITY, MAKER]
@@ -125,7 +127,7 @@ def test_no_number_of_seals_displaces_the_one_that_a_reader_has_confirmed():
 @pytest.mark.slow
 def test_a_full_twin_is_unshared_erased_and_sold_under_the_lowest_limit():
     others = op.bind_series("pump", [f"s{number}" for number in range(1_023)], [US, THEM])
-    chain = after(others, *[bind(US, THEM, keep_days=n % 64, replaces=True) for n in range(128)])
+    chain = after(others, *[bind(US, THEM, keep_days=n % 64, replaces=True) for n in range(100)])
     for more in (
         bind(series="more"),
         bind(series="s0", replaces=True),
@@ -135,4 +137,22 @@ def test_a_full_twin_is_unshared_erased_and_sold_under_the_lowest_limit():
     chain.limit(replace(DEFAULT_LIMITS, max_block_work=20_000))
     for each in (op.unshare_series("pump", ["flow"], [THEM]), ERASE, SELL):
         assert chain.outcome(each, by=BOTH) == "COMMITTED"
-    assert readers(chain) == [()] * 256
+    assert readers(chain) == [()] * 200
+    assert chain.outcome(bind(THEM), bind(THEM, series="more"), by=[MAKER]) == "COMMITTED"
+
+
+@pytest.mark.slow
+def test_a_transfer_leaves_the_buyer_room_that_the_seller_cannot_take_or_is_rejected():
+    roles = [f"{US}:{each}" for each in ("device", "operator")]
+    chain = after(*[bind(US, *roles, keep_days=n % 2, replaces=True) for n in range(100)])
+    assert chain.outcome(SELL, by=BOTH) == "COMMITTED"
+    for each in roles:
+        unshare = op.unshare_series("pump", ["flow"], [each], former_owner="utility")
+        assert chain.outcome(unshare) == "COMMITTED"
+    private = find_private_twin(chain.state, "pump")
+    assert private.sold_size == tallies.private_bytes(chain.state, "pump")
+    binds = [bind(THEM, keep_days=n % 2, replaces=True) for n in range(57)]
+    outcomes = [chain.outcome(each, by=[MAKER]) for each in binds]
+    assert outcomes == ["COMMITTED"] * 56 + ["TOO_MANY_SERIES"]
+    assert chain.outcome(op.transfer_twin("pump", "utility"), by=BOTH) == "TOO_MANY_SERIES"
+    assert "too little room" in detail(chain)
