@@ -65,6 +65,7 @@ class SeriesTerms:
     manages: bool
     restricted: bool
     has_public: bool
+    resembles: str
 
     @property
     def latest(self) -> Binding | None:
@@ -98,7 +99,7 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     it = pb.SeriesWriteTerms.FromString(raw)
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
-    standing = it.manages, it.restricted, it.has_public
+    standing = it.manages, it.restricted, it.has_public, it.resembles
     return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing)
 
 

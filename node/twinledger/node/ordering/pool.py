@@ -23,7 +23,7 @@ import itertools
 import time
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -337,6 +337,14 @@ class Pool:
             if taken and (len(taken) >= max_transactions or size > max_bytes or work > max_work):
                 break
             taken.append(pending)
+        return taken
+
+    def take_these(self, wanted: Sequence[Pending]) -> list[Pending]:
+        """Does as `take` for those of some transactions that still wait, out of turn."""
+        waiting = set(self._unhanded) if wanted else ()
+        taken = [self._pending[each.id] for each in wanted if each.id in waiting]
+        for pending in taken:
+            self._unhanded.remove(pending.account, pending.id)
         return taken
 
     def expected_work(self, pending: Pending) -> int:

@@ -311,9 +311,9 @@ class Proposer:
     def _take_block(self) -> Sequence[Pending]:
         limits = self.limits()
         work = min(limits.max_block_work, self.pace.work)
-        taken = self.pool.take(limits.max_block_transactions, limits.max_block_bytes, work)
+        most = limits.max_block_transactions, limits.max_block_bytes, work
         heights = self.notifier.height, self.replica.core.last_index
-        return self.screening.deferring.cut(taken, *heights)
+        return self.screening.deferring.take(most, *heights)
 
     def _leader_elsewhere(self) -> NodeId | None:
         leader = self.replica.core.leader

@@ -241,6 +241,9 @@ class Screening:
         for begin in range(0, len(pending), _AGAIN_AT_ONCE):
             raws = [each.raw for each in pending[begin : begin + _AGAIN_AT_ONCE]]
             prepared = await self.preparation.prepared(raws, _AGAIN)
+            for each in prepared if self._series.is_on else ():
+                if each.transaction:  # it may have come before the vote for protocol 3
+                    self._series.pooled(each.transaction)
             for transaction_id, refusal in (await self.refusals(prepared, _AGAIN.party)).items():
                 if refusal.code in _FOR_NOW:
                     unjudged = refusal

@@ -5,7 +5,7 @@ bytes of a block do not show that. But a leader has admitted all that it has not
 node notes the pending transactions that may have such an effect, and doubts their twins' samples.
 """
 
-from collections.abc import Container, Iterator
+from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -58,6 +58,8 @@ class SeriesScreen:
     """Twins that exist, and have neither a private series nor a default."""
     _turning: dict[TwinId, dict[TransactionId, str]] = field(default_factory=dict)
     """The pending transactions that may make a twin's series private, with their first authors."""
+    _absent_until_us: int = 0
+    """When the last transaction expires that had samples of a twin which did not exist."""
 
     def __post_init__(self) -> None:
         if self.chain.applied_height is not None:
@@ -66,7 +68,8 @@ class SeriesScreen:
             self._has_models = bool(self.chain.keys_after(PRIVATE_MODELS, PRIVATE_MODELS, 1))
 
     def executed(self, execution: Execution) -> bool:
-        """Takes note of a stored block, and returns whether it may have made a series private."""
+        """Takes note of a stored block, and returns whether the pool must be screened again."""
+        was_on = self.is_on
         if PROTOCOL_KEY in execution.writes or b"private" in execution.tallies:
             self.__post_init__()
         if not self.is_on:
@@ -77,11 +80,12 @@ class SeriesScreen:
             if (pending := {each: author for each, author in noted.items() if each in self.pool})
         }
         if not self._has_private:
-            return False
+            return not was_on
         keys = [key for key in execution.writes if key.startswith((PRIVATE_MODELS, PRIVATE_TWINS))]
-        moving = any(
-            b"TWIN_MIGRATED" in it or b"TWIN_TRANSFERRED" in it for it in execution.receipts
-        )
+        events = [b"TWIN_MIGRATED", b"TWIN_TRANSFERRED"]
+        if self._has_models and execution.header.time_us <= self._absent_until_us:
+            events.append(b"TWIN_CREATED")
+        moving = any(event in each for each in execution.receipts for event in events)
         if any(key.startswith(PRIVATE_MODELS) for key in keys):
             self._plain = set()
         self._plain -= {key.removeprefix(PRIVATE_TWINS).decode() for key in keys}
@@ -91,16 +95,13 @@ class SeriesScreen:
 
     def pooled(self, transaction: Transaction) -> None:
         """Takes note of a transaction that has entered the pool."""
-        turned = set(self._turned(transaction))
+        # A model may turn private while a move waits.
+        turned = _twins(transaction, _TURNS)
         self.deferring.note(transaction.id, _twins(transaction, SAMPLE_CARRIERS), turned)
+        if turned and not self._has_models:
+            turned = _twins(transaction, _TURNS - _MOVES)
         for twin_id in turned:
             self._turning.setdefault(twin_id, {})[transaction.id] = transaction.authors[0].identity
-
-    def _turned(self, transaction: Transaction) -> Iterator[TwinId]:
-        for operation in transaction.operations:
-            message = operation.kind.message
-            if message in _TURNS and (message not in _MOVES or self._has_models):
-                yield getattr(operation.value, "twin_id", ANY_TWIN)
 
     def follows_own_change(self, transaction: Transaction) -> bool:
         """Returns whether it has samples that a pending transaction of its author may make private.
@@ -156,6 +157,8 @@ class SeriesScreen:
                 if not (tallies.private_count(state, twin_id) or has_default(state, twin_id)):
                     plain.add(twin_id)
         member = member_of(transaction.authors[0].identity)
+        if unknown:
+            self._absent_until_us = max(self._absent_until_us, transaction.expires_at_us)
         if unknown and state.tally(private_models_key(member)):
             return True
         return exposed_in(state, transaction) is not None
@@ -176,4 +179,5 @@ def exposed_in(state: CountedState, transaction: Transaction) -> Exposed | None:
 
 def _twins(transaction: Transaction, messages: Container[type]) -> set[TwinId]:
     operations = with_asked(transaction.operations)
-    return {each.value.twin_id for _, each in operations if each.kind.message in messages}
+    values = (each.value for _, each in operations if each.kind.message in messages)
+    return {getattr(each, "twin_id", ANY_TWIN) for each in values}

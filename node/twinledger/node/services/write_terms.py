@@ -1,27 +1,35 @@
 """Tells a writer what ``segments.judge`` will ask of its samples, though it may not read them."""
 
 from functools import cached_property
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
+from twinledger.inputs.lookalikes import folded
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.node.calls.readers import check_read
 from twinledger.node.segments.held import HeldSegments
 from twinledger.segments.judge import expiries_us
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.twins.access import KEEPERS
+from twinledger.twins.access import Access
 from twinledger.twins.access_rules import Permission, subjects_of
 from twinledger.twins.fleets import load_access
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard
-from twinledger.twins.private.bindings import SeriesBinding, find_private_series, find_private_twin
+from twinledger.twins.operations.private_series import manages
+from twinledger.twins.private.bindings import (
+    PrivateSeries,
+    SeriesBinding,
+    find_private_series,
+    find_private_twin,
+)
 from twinledger.twins.private.collections import changes, find_collection
 from twinledger.twins.private.days import find_day
 from twinledger.twins.private.defaults import find_default
-from twinledger.twins.private.terms import fleet_changed, terms_before
+from twinledger.twins.private.terms import all_terms, fleet_changed, terms_before
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.totals import CALENDAR_END_US
@@ -30,6 +38,7 @@ from twinledger.v1 import write_terms_pb2 as pb
 
 _ASKED_MAX: Final = 2_000
 _CHANGES_MAX: Final = 4_096
+_FORMER_TERMS_MAX: Final = 128
 _ANY_RIGHT: Final = (Permission.WRITE, Permission.READ, Permission.CORRECT, Permission.ADMINISTER)
 
 
@@ -100,8 +109,9 @@ class _Twin:
         self._private = find_private_twin(asked.state, twin.twin_id)
         self._default = find_default(asked.state, twin.owner, twin.model)
         self._guards: dict[int, list[Guard]] = {}
+        self._former: dict[int, list[Access]] = {}
         self._expiries_us: list[int] = []
-        self._is_shown = False
+        self._is_visible = False
 
     @cached_property
     def _next(self) -> SeriesBinding:
@@ -109,9 +119,13 @@ class _Twin:
         readers, keep_days = (default.readers, default.keep_days) if default else ((), 0)
         return SeriesBinding(self._twin.owner, readers, keep_days, 0, CALENDAR_END_US, 0)
 
+    @cached_property
+    def _by_folded_name(self) -> dict[str, str]:
+        return {folded(it): it for it in reversed(self._private.series if self._private else ())}
+
     def terms(self, series: list[names.PropertyPath]) -> pb.TwinWriteTerms:
         answer = pb.TwinWriteTerms(series=[*map(self._of_series, series)])
-        if self._is_shown:
+        if self._is_visible:
             answer.number = self._private.number if self._private else 0
             answer.until_us = min(self._expiries_us, default=0)
         return answer
@@ -121,6 +135,9 @@ class _Twin:
         record = find_private_series(state, twin_id, series) if self._private else None
         terms = pb.SeriesWriteTerms(is_private=bool(record or self._default))
         if not (terms.is_private or self._asked.request.binds):
+            return terms
+        if not (self._has_right(self._next, path) or (record and self._could_write(record, path))):
+            terms.next.to_us, terms.next.refusal = CALENDAR_END_US, Code.ACCESS_DENIED
             return terms
         previous = None
         for each in record.bindings if record else ():
@@ -134,10 +151,38 @@ class _Twin:
             terms.next.CopyFrom(self._of_binding(self._next, path))
             terms.next.from_us = record.latest.to_us if record else 0
         if terms.next.owner:
-            terms.manages = self._manages(path)
+            terms.manages = manages(self._guards_of(self._next)[-1], series)
             terms.restricted = bool(self._private and self._private.restricted)
             terms.has_public = state.get(series_key(twin_id, series)) is not None
+            if not (terms.is_private or terms.has_public):
+                terms.resembles = self._by_folded_name.get(folded(series), "")
         return terms
+
+    def _has_right(self, binding: SeriesBinding, path: str) -> bool:
+        decide, caller = self._guards_of(binding)[0].access.decide, self._asked.authors[0]
+        return any(decide(caller, right, path).allowed for right in _ANY_RIGHT)
+
+    def _could_write(self, record: PrivateSeries, path: str) -> bool:
+        """Returns whether the caller could ever write or correct a series, under any owner."""
+        caller, rights = self._asked.authors[0], (Permission.WRITE, Permission.CORRECT)
+        return any(
+            access.decide(caller, right, path).allowed
+            for binding in {it.sold: it for it in (*record.bindings, self._next)}.values()
+            for access in self._former_accesses(binding)
+            for right in rights
+        )
+
+    def _former_accesses(self, binding: SeriesBinding) -> list[Access]:
+        """Returns the rules of a binding's last terms, with and without those that have expired."""
+        check_read(0)
+        if binding.sold not in self._former:
+            terms = all_terms(self._asked.state, self._twin.twin_id, binding)
+            self._former[binding.sold] = [
+                load_access(each, each.twin, time_us)
+                for each in islice(terms, 1 + _FORMER_TERMS_MAX)
+                for time_us in (0, self._asked.times_us[0])
+            ]
+        return self._former[binding.sold]
 
     def _of_binding(self, it: SeriesBinding, path: str) -> pb.BindingWriteTerms:
         """Even a writer who has lost its rights learns which of its readings it must destroy."""
@@ -150,13 +195,10 @@ class _Twin:
             erased=it.erased,
             refusal=Code.ACCESS_DENIED,
         )
-        guards, caller = self._guards_of(it), self._asked.authors[0]
         # A buyer's gateway may name the readers of the seller's binding.
-        accesses = guards[0].access, self._guards_of(self._next)[0].access
-        if any(
-            each.decide(caller, right, path).allowed for each in accesses for right in _ANY_RIGHT
-        ):
-            model, self._is_shown = guards[0].twin.model, True
+        if self._has_right(it, path) or self._has_right(self._next, path):
+            guards = self._guards_of(it)
+            model, self._is_visible = guards[0].twin.model, True
             terms.owner, terms.refusal = it.owner, self._refusal(guards, path)
             terms.model = model if model.startswith(CHECKED_PREFIX) else ""
             terms.readers.extend(it.readers)
@@ -187,18 +229,6 @@ class _Twin:
         except LedgerError as error:
             return error.code
         return ""
-
-    def _manages(self, path: str) -> bool:
-        decide = self._guards_of(self._next)[-1].access.decide
-        return any(
-            decide(each, Permission.ADMINISTER, path).allowed
-            or (
-                each.role in KEEPERS
-                and each.member == self._twin.owner
-                and decide(each, Permission.WRITE, path).allowed
-            )
-            for each in self._asked.authors
-        )
 
 
 def is_committed(state: ChainReader, held: HeldSegments, request: pb.FindSegmentRequest) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -24,8 +24,8 @@ from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import sign
 from twinledger.node.ordering import screening
-from twinledger.node.ordering.deferring import DEFERRALS_MAX
 from twinledger.node.ordering.lag import LeaderContact, UnexecutedPuts
+from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Waiting
 from twinledger.twins.series.corrections import SampleChange
 
@@ -270,6 +270,12 @@ async def test_other_values_under_the_name_of_a_private_series_must_be_declared(
         assert await status_of(here, sample) is Code.TWIN_NOT_FOUND
 
 
+def block_of(here: World, taken: list, executed: int, proposed: int) -> list:
+    """The next block, if it is the turn of these transactions."""
+    with patch.object(Pool, "take", lambda pool, *_: pool.take_these(taken)):
+        return here.submission.screening.deferring.take((9, 9, 9), executed, proposed)
+
+
 @pytest.mark.parametrize("turn", TURNS.values(), ids=TURNS)
 @looped
 async def test_no_block_has_an_admitted_sample_behind_what_makes_it_private(tmp_path, turn) -> None:
@@ -277,21 +283,51 @@ async def test_no_block_has_an_admitted_sample_behind_what_makes_it_private(tmp_
         pool, deferring = here.node.pool, here.submission.screening.deferring
         for each in (SAMPLE, op.retire_twin("z"), turn):
             assert await status_of(here, each) == Waiting()
-        sample, later, turning = pool.take(9, 1 << 20, 1 << 20)
-        assert deferring.cut([turning, sample, later], 2, 2) == [turning]
+        sample, later, turning = pool.unhanded()
+        assert block_of(here, [turning, sample, later], 2, 2) == [turning]
         assert [deferring.waits(*it) for it in ((2, 3), (3, 3), (2, 2))] == [True, False, False]
-        assert not deferring.cut(pool.take(9, 1 << 20, 1 << 20), 2, 3)
+        assert not any(block_of(here, [sample], 2, 3) for _ in range(9))
         await execute(here, turn)
         await here.submission.screening.screen_pool()
-        assert pool.unhanded() == [later]
+        assert block_of(here, [later], 3, 3) == [later]
+        assert not pool.waiting
 
 
 @looped
-async def test_transactions_that_keep_failing_do_not_keep_a_sample_out(tmp_path: Path) -> None:
+async def test_transactions_that_keep_failing_hold_a_sample_back_only_once(tmp_path: Path) -> None:
     async with under_protocol_3(tmp_path) as here:
-        assert [await status_of(here, each) for each in (SAMPLE, BIND)] == [Waiting()] * 2
+        assert [await status_of(here, each) for each in (SAMPLE, BIND, BIND)] == [Waiting()] * 3
+        sample, first, second = here.node.pool.unhanded()
+        assert block_of(here, [first, sample], 2, 2) == [first]
+        assert block_of(here, [second, sample], 3, 3) == [sample]
+
+
+@looped
+async def test_a_block_that_was_not_proposed_does_not_hide_the_one_before(tmp_path: Path) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        assert [await status_of(here, each) for each in (SAMPLE, BIND, BIND)] == [Waiting()] * 3
+        sample, first, second = here.node.pool.unhanded()
+        assert block_of(here, [first], 2, 2) + block_of(here, [second], 2, 3) == [first, second]
+        assert not block_of(here, [sample], 2, 3)
+
+
+@looped
+async def test_a_sample_that_waits_since_before_the_vote_is_held_back_too(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        assert await status_of(here, SAMPLE) == Waiting()
+        vote = op.propose(ground_now(here.chain), ChangeProtocol(3, 2))
+        await execute(here, vote, op.create_twin("a"))
+        leader_has_committed(here, 1)
+        await here.submission.screening.screen_pool()
+        assert await status_of(here, BIND) == Waiting()
         sample, bind = here.node.pool.unhanded()
-        for height in range(DEFERRALS_MAX + 1):
-            here.node.pool.take(9, 1 << 20, 1 << 20)
-            block = here.submission.screening.deferring.cut([bind, sample], height, height)
-            assert (sample in block) == (height == DEFERRALS_MAX)
+        assert block_of(here, [bind, sample], 1, 1) == [bind]
+
+
+@looped
+async def test_the_pool_is_screened_again_once_the_twin_of_a_sample_exists(tmp_path: Path) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        await status_of(here, op.record("b", {"x": [HOUR]}))
+        before = here.submission.screening.progress
+        await execute(here, op.create_twin("b", model=NEW_MODEL))
+        assert here.submission.screening.progress != before
