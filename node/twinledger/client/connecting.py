@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import TYPE_CHECKING, Final, NoReturn
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Seconds
@@ -36,9 +36,15 @@ from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile, TrustedNode
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
+
+if TYPE_CHECKING:
+    from twinledger.client.sending import trusted
+else:
+    trusted = deferred("twinledger.client.sending.trusted")
 
 _FIRST_HEAD_SECONDS: Final = 4.0
 """How long `connect` waits for a certified head (a node waits 3 s for one); reads wait longer."""
@@ -219,7 +225,8 @@ class _Connector:
                 detail = f"{node.address} serves {response.chain_id.hex()}"
                 raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
-            is_believed = session.is_own(node.endpoint) or node.endpoint.certificate is None
+            own = [*filter(session.is_own, session.nodes.endpoints)]
+            is_believed = node.endpoint in own or not own or node.endpoint.certificate is None
             session.note_protocol(response.protocol, is_believed=is_believed)
             if self._light.trust is None:
                 session.limits = Consortium.decode(response.record).limits
@@ -275,10 +282,13 @@ class _Connector:
 
     async def _keep_refreshing(self) -> None:
         """Refreshes the head regularly, so that a write-only client notices new certificates."""
+        session = self._session
         while True:
             await asyncio.sleep(_REFRESH_SECONDS)
             try:
-                await self._session.nodes.return_to_original()
+                await session.nodes.return_to_original()
+                if session.needs_protocol and not session.knows_protocol(2 * _REFRESH_SECONDS):
+                    await trusted.ask_protocol(session)  # so that no write waits for it
                 await self._refresh_head()
             except NotSigned as error:
                 _logger.warning("cannot ask for the newest head: %s", error.message)

@@ -248,8 +248,7 @@ class Nodes:
         finally:
             await cancel_and_wait(*tries)
         if connected is not None:
-            self._original = connected.name
-            self._put_first(connected)
+            self.move_to(connected)
             for late in tries.values():
                 if late in self._open:
                     await self._open.pop(late).close()
@@ -262,8 +261,7 @@ class Nodes:
             async with asyncio.timeout(PATIENCE_SECONDS):
                 for endpoint in [*filter(is_better, self._endpoints)]:
                     if await self._connects(endpoint):
-                        self._original = endpoint.name
-                        self._put_first(endpoint)
+                        self.move_to(endpoint)
                         return
 
     async def return_to_original(self) -> None:
@@ -282,6 +280,11 @@ class Nodes:
                 self._return_checks, self._checks_per_return = 0, 2 * self._checks_per_return
                 self._put_first(endpoint)
                 return
+
+    def move_to(self, endpoint: Endpoint) -> None:
+        """Makes a node the first, and the one to return to."""
+        self._original = endpoint.name
+        self._put_first(endpoint)
 
     def _put_first(self, endpoint: Endpoint) -> None:
         # The ledger may have removed the endpoint while it was being dialled.

@@ -110,6 +110,8 @@ class Session:
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
         has_protocol_3: Whether a node has said that the members agreed on it.
+        needs_protocol: Whether a writer relies on that, so that a denial is renewed ahead.
+        own_forwards: Whether transactions go to the own member's node first; see ``disclosure``.
         begun_series: Series, each with its twin, that are known to have public samples.
         spared: Until when a node is asked last about private series, by the monotonic clock.
     """
@@ -128,20 +130,27 @@ class Session:
     """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
     has_protocol_3: bool = False
+    needs_protocol: bool = False
+    own_forwards: bool = False
     begun_series: set[tuple[str, str]] = field(default_factory=set)
     spared: dict[Endpoint, float] = field(default_factory=dict)
     _protocol_known_until: float = 0.0
 
-    @property
-    def lacks_protocol_3(self) -> bool:
-        """Whether it is known without a question that no series is private."""
-        return not self.has_protocol_3 and monotonic() < self._protocol_known_until
+    def knows_protocol(self, seconds: float = 0.0) -> bool:
+        """Returns whether `has_protocol_3` needs no question, now and for some seconds."""
+        return self.has_protocol_3 or monotonic() + seconds < self._protocol_known_until
 
     def note_protocol(self, record: bytes, *, is_believed: bool) -> None:
         """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
         self.has_protocol_3 |= bool(record) and Protocol.decode(record).version >= 3  # noqa: PLR2004
         if is_believed:
             self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
+
+    def forward_through(self, endpoint: Endpoint) -> None:
+        """Has a node that has just denied protocol 3 get the transactions, if it is the own one."""
+        self.own_forwards = self.is_own(endpoint) and not self.has_protocol_3
+        if self.own_forwards and not self.nodes.is_named:
+            self.nodes.move_to(endpoint)  # another would have to catch up before each read
 
     def is_own(self, endpoint: Endpoint) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""

@@ -110,6 +110,8 @@ class Pipeline:
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
         self._probing = False
+        self._forwarder: RemoteNode | None = None
+        """The own member's node, once the pipeline has moved there to save questions."""
         self._node: RemoteNode | None = None
         """The node that transactions are sent to; None between two nodes."""
         self._node_left = asyncio.Event()
@@ -397,14 +399,17 @@ class Pipeline:
     async def _run(self) -> None:
         """Sends everything without a result to one node, and to the next when that one is left."""
         pauses = Pauses(self._session.nodes)
+        moved_to = None
         while True:
-            node = self._node = self._refusals.next()
-            settled = self._window.settled
+            node = self._node = moved_to or self._refusals.next()
+            settled, had_moved = self._window.settled, bool(self._forwarder)
             self._node_left.clear()
             for item in self._window.unsettled.values():
                 self._send(item)
             await self._node_left.wait()
             self._withdraw_all()
+            if moved_to := None if had_moved else self._forwarder:
+                continue
             self._refusals.note(node, self._last_failure)
             if self._window.settled > settled:
                 pauses.reset()
@@ -453,6 +458,10 @@ class Pipeline:
                     self._leave_node(failure)
                 return
             if unasked is not self._unasked or self._node is None:
+                return
+            if not self._forwarder and (own := self._sender.disclosure.forwarder(node)):
+                self._forwarder, self._node = own, None
+                self._node_left.set()
                 return
             del unasked[: len(items)]
             for item, is_allowed in zip(items, allowed, strict=True):

@@ -11,7 +11,8 @@ does not answer is the recipient's word taken.
 
 Under protocol 3 a series can turn private at any time. So samples need a further question each time
 (``write_terms``), also if they are declared public. The members can also agree on that protocol at
-any time, so until then the question is whether they have.
+any time, so until then the question is whether they have. Once the own node has answered that one,
+it gets the transactions itself and forwards them, which takes no question.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ import logging
 import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
@@ -165,6 +167,13 @@ class Disclosure:
         self._own_spared_until = 0.0
         self._next: dict[RemoteNode, tuple[set[TwinPath], asyncio.Task[set[TwinPath]]]] = {}
         """For each recipient the question that has not begun, which concurrent calls join."""
+
+    def forwarder(self, node: RemoteNode | None = None) -> RemoteNode | None:
+        """Returns the own member's node, if it is to be tried before this or the current one."""
+        session = self._session
+        if session.own_forwards and not session.is_own((node or session.nodes.current).endpoint):
+            return self._own_node()
+        return None
 
     def is_allowed(self, node: RemoteNode, transaction: SignedTransaction) -> bool:
         """Returns whether it is known without a question that a node may get a transaction."""
@@ -361,16 +370,11 @@ class Disclosure:
         by_size = limits.max_transaction_bytes // _PATH_BYTES, limits.max_block_work // _PATH_WORK
         most = max(1, min(_PATHS_AT_ONCE, limits.max_operations, *by_size) - 1)
         try:
-            seconds = min(step_seconds, deadline.remaining)
-            newest = await node.ledger.GetReadHeight(pb.GetReadHeightRequest(), timeout=seconds)
-            request = pb.GetHeadRequest(min_height=newest.height)
-            await node.ledger.GetHead(request, timeout=min(step_seconds, deadline.remaining))
             if _PROTOCOL in questions:
-                seconds = min(step_seconds, deadline.remaining)
-                agreed = await node.consortium.GetConsortium(
-                    GetConsortiumRequest(), timeout=seconds
-                )
-                self._session.note_protocol(agreed.protocol, is_believed=False)
+                await self._ask_protocol(node, deadline, step_seconds, catches_up=bool(left))
+            else:
+                height = await _read_height(node, min(step_seconds, deadline.remaining))
+                await _reach(node, height, min(step_seconds, deadline.remaining))
             while left:
                 asked = left[:most]
                 # No twin has version 0. So no rules run, and no twins are in the answer.
@@ -390,6 +394,21 @@ class Disclosure:
             raise from_answer(error, node.address) from error
         return private
 
+    async def _ask_protocol(
+        self, node: RemoteNode, deadline: Deadline, step_seconds: float, *, catches_up: bool
+    ) -> None:
+        """Notes the protocol after all acknowledged writes; in one round trip, unless it lags."""
+        ask = partial(node.consortium.GetConsortium, GetConsortiumRequest())
+        seconds = min(step_seconds, deadline.remaining)
+        height, agreed = await asyncio.gather(_read_height(node, seconds), ask(timeout=seconds))
+        is_behind = agreed.height + 1 < height  # no protocol begins in the block that decides it
+        if is_behind or catches_up:
+            await _reach(node, height, min(step_seconds, deadline.remaining))
+        if is_behind:
+            agreed = await ask(timeout=min(step_seconds, deadline.remaining))
+        self._session.note_protocol(agreed.protocol, is_believed=False)
+        self._session.forward_through(node.endpoint)
+
     def _null_for(self, twin_id: str, path: str) -> bytes | None:
         """Returns the operation that sets a path to null; None if no twin can have its beginning.
 
@@ -406,6 +425,14 @@ class Disclosure:
                     update.changes.add(path=name, section=section, set=_NULL)
                 return Operation(update_twin=update).SerializeToString()
         return None
+
+
+async def _read_height(node: RemoteNode, seconds: float) -> int:
+    return (await node.ledger.GetReadHeight(pb.GetReadHeightRequest(), timeout=seconds)).height
+
+
+async def _reach(node: RemoteNode, height: int, seconds: float) -> None:
+    await node.ledger.GetHead(pb.GetHeadRequest(min_height=height), timeout=seconds)
 
 
 def _series_with_values(operation: Operation) -> list[TwinPath]:

@@ -152,18 +152,13 @@ class Sender:
         transaction.deliveries.start_trying()
         try:
             is_plain = refused is None and prove_receipt is None and seconds > _UNTIMED_SECONDS_MAX
-            if (
-                is_plain
-                and self._shares_stream(transaction)
-                and self.disclosure.is_allowed(node := session.nodes.current, transaction)
-            ):
-                streamed = session.streams.send(node, transaction.raw, wait.to_message())
-                transaction.deliveries.begin()
+            if is_plain and (streamed := self._stream(transaction, wait)):
                 await streamed.woken
                 if isinstance(answer := streamed.answer, ledger_service_pb2.SubmitResult):
                     with suppress(LedgerError):  # `_try_nodes` meets it again, and handles it
                         if answer.HasField("status"):
-                            return self._taken(status_of(transaction, answer.status, wait), node)
+                            status = status_of(transaction, answer.status, wait)
+                            return self._taken(status, streamed.stream.node)
             return await self._try_nodes(
                 transaction, wait, seconds, prove_receipt, refused, streamed
             )
@@ -180,6 +175,17 @@ class Sender:
             raise failure
         raise outcome from failure
 
+    def _stream(self, transaction: SignedTransaction, wait: Wait) -> Streamed | None:
+        """Writes a busy client's transaction to the first node's stream, if that may get it."""
+        if not self._shares_stream(transaction):
+            return None
+        node = self.disclosure.forwarder() or self._session.nodes.current
+        if not self.disclosure.is_allowed(node, transaction):
+            return None
+        streamed = self._session.streams.send(node, transaction.raw, wait.to_message())
+        transaction.deliveries.begin()
+        return streamed
+
     async def _try_nodes(
         self,
         transaction: SignedTransaction,
@@ -192,6 +198,8 @@ class Sender:
         async def attempt(
             node: RemoteNode, seconds: float, begun: Streamed | None = None
         ) -> TransactionStatus:
+            if first and node is not first.node:  # that one has failed, or is late
+                self._session.own_forwards = False
             if begun is None and not self.disclosure.is_allowed(node, transaction):
                 deadline = Deadline(seconds)
                 node = await self.disclosure.recipient(node, transaction, seconds)
@@ -202,11 +210,13 @@ class Sender:
                 status = await prove_receipt(status, seconds)
             return self._taken(status, node)
 
-        first = None
+        first: Begun[TransactionStatus] | None = None
         if streamed is not None:
             spent = time.monotonic() - streamed.sent_at
             first = Begun(streamed.stream.node, partial(attempt, begun=streamed), spent)
             seconds -= spent
+        elif not refused and (own := self.disclosure.forwarder()):
+            first = Begun(own, attempt, 0.0)
         attempts = self._session.attempts(seconds)
         if refused:
             by, refusal = refused

@@ -29,18 +29,25 @@ _SPARED_SECONDS: Final = 15.0
 
 
 async def has_private_series(session: Session) -> bool:
-    """Returns whether the ledger may have protocol 3. It asks at most once a minute."""
-    if not (session.has_protocol_3 or session.lacks_protocol_3):
-        for node in _in_order(session)[:2]:
-            try:
-                answer = await node.consortium.GetConsortium(
-                    GetConsortiumRequest(), timeout=LATE_SECONDS / 2
-                )
-                session.note_protocol(answer.protocol, is_believed=True)
-                break
-            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-                _failure(session, node, error)
+    """Returns whether the ledger may have protocol 3, by an answer of the last minute."""
+    session.needs_protocol = True
+    if not session.knows_protocol() and (node := await ask_protocol(session)):
+        session.forward_through(node.endpoint)
     return session.has_protocol_3
+
+
+async def ask_protocol(session: Session) -> RemoteNode | None:
+    """Notes the protocol, and returns the node that has answered, if any."""
+    for node in _in_order(session)[:2]:
+        try:
+            request = GetConsortiumRequest()
+            answer = await node.consortium.GetConsortium(request, timeout=LATE_SECONDS / 2)
+            session.note_protocol(answer.protocol, is_believed=True)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            _failure(session, node, error)
+        else:
+            return node
+    return None
 
 
 async def trusted_answers(

@@ -44,6 +44,28 @@ async def test_the_own_members_node_is_asked_instead_of_the_recipient(nodes: Nod
 
 
 @looped
+@pytest.mark.parametrize("is_pipelined", [False, True])
+async def test_samples_go_through_the_own_node_unless_that_fails(nodes: Nodes, is_pipelined: bool):
+    other, own = nodes(2)
+    async with connected(other, own, identity=of_member(own)) as ledger:
+
+        async def write() -> None:
+            sample = op.record("a", {"x": [(ledger.now_us + 10**8, 1)]})
+            if is_pipelined:
+                assert [each.error async for each in ledger.submit_many([sample])] == [None]
+            else:
+                await ledger.submit(sample)
+
+        await write()
+        count = len(other.received)
+        await write()
+        assert (len(other.received), len(own.received)) == (count, 2 - count)
+        own.steps.append(Refusal("NO_LEADER"))
+        await write()
+        assert is_pipelined or len(other.received) == count + 1  # a pipeline is more patient
+
+
+@looped
 async def test_many_transactions_share_questions_and_keep_their_order(
     node: FakeNode, identity: Identity
 ):
