@@ -1,6 +1,6 @@
-"""Temporary folders for copies of a source, which may hold private values.
+"""Temporary folders for copies of a source and for unfinished exports, which may be private.
 
-Each is locked while it is in use, so the next import can delete those of a killed process.
+Each is locked while it is in use, so the next run can delete those of a killed process.
 """
 
 import shutil
@@ -19,8 +19,8 @@ _LOCK: Final = "lock"
 class TemporaryFolder:
     """A folder that is deleted by `close`, or when nothing refers to this object any more."""
 
-    def __init__(self) -> None:
-        self.path: Path = Path(tempfile.mkdtemp(prefix=_PREFIX))
+    def __init__(self, parent: Path | None = None, prefix: str = _PREFIX) -> None:
+        self.path: Path = Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
         (self.path / _LOCK).touch(platform.PRIVATE)
         lock = (self.path / _LOCK).open("r+b", buffering=0)
         self._delete = weakref.finalize(self, _delete, self.path, lock)
@@ -33,10 +33,10 @@ class TemporaryFolder:
         self._delete()
 
 
-def delete_abandoned() -> None:
+def delete_abandoned(parent: Path | None = None, prefix: str = _PREFIX) -> None:
     """Deletes this user's folders whose process has ended."""
     with suppress(OSError):
-        for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
+        for folder in Path(parent or tempfile.gettempdir()).glob(f"{prefix}*"):
             with suppress(OSError):
                 if (folder / _LOCK).stat().st_size and not (folder / _LOCK).is_symlink():
                     with (folder / _LOCK).open("r+b", buffering=0) as lock:

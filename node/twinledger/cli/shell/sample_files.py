@@ -9,9 +9,8 @@ import csv
 import io
 import re
 import sys
-import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from itertools import chain, product
@@ -62,6 +61,7 @@ from twinledger.exchange.tables.text.delimited import NO_LINE_END
 from twinledger.exchange.tables.text.wrappers import unwrapped
 from twinledger.exchange.tables.times import reader as times
 from twinledger.exchange.tables.times.stated_zones import stated_zone
+from twinledger.exchange.temporary import TemporaryFolder, delete_abandoned
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.inputs.dates import looks_like_time
@@ -293,8 +293,9 @@ class SampleSource:
     @contextmanager
     def _on_disk(self) -> Iterator[Path]:
         naming = errors_naming(Path(self.name), Code.BAD_REQUEST)
-        with naming, tempfile.TemporaryDirectory() as folder:
-            path = Path(folder, "samples")  # the reader goes through a file several times
+        delete_abandoned()
+        with naming, closing(TemporaryFolder()) as folder:
+            path = folder.path / "samples"  # the reader goes through a file several times
             path.write_bytes(self.raw)
             yield path
 

@@ -1,13 +1,13 @@
 """Picks an export's format, and makes its file appear whole or not at all."""
 
 import os
-import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from twinledger.exchange.archive.manifest import Source
+from twinledger.exchange.temporary import TemporaryFolder, delete_abandoned
 from twinledger.exchange.writers.archive import ArchiveWriter
 from twinledger.exchange.writers.azure import AzureWriter
 from twinledger.exchange.writers.csv_files import FOLDER_FILES, CsvFileWriter, CsvFolderWriter
@@ -24,6 +24,7 @@ _FORMATS: Final[dict[str, tuple[str, type[Writer]]]] = {
     "xlsx": (".xlsx", WorkbookWriter),
     "csv": (".csv", CsvFileWriter),
 }
+_SCRATCH: Final = ".export-"
 FORMAT_NAMES: Final = tuple(_FORMATS)
 
 
@@ -55,11 +56,12 @@ class Destination:
             LedgerError: EXPORT_FAILED for any error of the disk, also inside the `with`.
         """
         kind = CsvFolderWriter if self._is_folder else _FORMATS[self.format][1]
+        delete_abandoned(self.path.parent, _SCRATCH)
         with (
             errors_naming(self.path, Code.EXPORT_FAILED),
-            tempfile.TemporaryDirectory(prefix=".export-", dir=self.path.parent) as scratch,
+            closing(TemporaryFolder(self.path.parent, _SCRATCH)) as scratch,
         ):
-            writer = kind(Path(scratch, "export"), source)
+            writer = kind(scratch.path / "export", source)
             try:
                 yield writer
             finally:

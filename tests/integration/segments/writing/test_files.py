@@ -168,3 +168,15 @@ def test_a_killed_import_is_completed_once_and_its_copies_are_deleted(
     assert (values(clinic, twin), len([*top.iterdir()])) == ([61, 62], 2)
     clinic.imports.load(file, twin=twin, readers=[])
     assert (values(clinic, twin), [*top.iterdir()]) == ([61, 62, 63, 64], [in_use.path])
+
+
+def test_an_export_deletes_the_folder_of_a_killed_one_but_not_of_a_running_one(
+    clinic, twin, tmp_path, monkeypatch
+):
+    running = TemporaryFolder(tmp_path, ".export-")
+    with monkeypatch.context() as patch:
+        patch.setattr("shutil.rmtree", lambda *_, **__: None)
+        clinic.export(tmp_path / "a.zip", prefix=twin)
+    assert len([*tmp_path.glob(".export-*")]) == 2
+    clinic.export(tmp_path / "b.zip", prefix=twin)
+    assert [*tmp_path.glob(".export-*")] == [running.path]
