@@ -23,6 +23,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.delivery.private import corrections
+from twinledger.client.private_series.reading import late_segments
 from twinledger.client.proofs import false_seal
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import EarlierModels, SampleRun
@@ -225,6 +226,7 @@ def test_a_correction_follows_an_unsharing_and_a_lost_race_is_reported(ward, mon
         ("bytes", "missing", ""),
     ],
 )
+@pytest.mark.filterwarnings("ignore:The watch ends without")
 def test_a_bad_segment_is_a_gap_with_its_author(ward, ledger, reader, fault, kind, code):
     ward.client.access.revoke(ward.twins[1], "identity:clinic/band", [Permission.WRITE])
     ward.write(10)
@@ -295,6 +297,20 @@ def test_a_watch_goes_on_and_returns_once_to_a_segment_that_was_missing(ward, re
         values = [it.samples["pulse"].values for it in (second, late, next(updates))]
     assert values == [[20], [10], [30]]
     assert (late.origin, late.cursor, late.gaps) == (gap.origin, second.cursor, {})
+
+
+@pytest.mark.parametrize(("most", "words"), [(256, "ends without"), (0, "stops waiting")])
+def test_a_watch_that_gives_up_a_segment_names_the_cursor_that_brings_it(
+    ward, reader, monkeypatch, most, words
+):
+    ward.write(10)
+    with monkeypatch.context() as patch, pytest.warns(LedgerWarning) as caught:  # noqa: PT031
+        patch.setattr(late_segments, "_SEGMENTS_MAX", most)
+        patch.setattr(ReadableFiles, "open", lambda *_: None)
+        ward.watched(reader, 1, ward.twins[0])
+    (finding,) = [it.message.finding for it in caught if words in str(it.message)]
+    with closing(reader.watch(ward.twins[0], after=Cursor.parse(finding.fields["cursor"]))) as it:
+        assert next(it).samples["pulse"].values == [10]
 
 
 def test_the_latest_value_waits_for_busy_holders_longer_than_for_absent_ones(

@@ -8,9 +8,12 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.connection.warning import warn
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
+from twinledger.proofs.wording.phrases import plural
 
 _SEGMENTS_MAX: Final = 256
 _SERIES_MAX: Final = 200_000
@@ -26,20 +29,22 @@ class Missed(NamedTuple):
 
 
 class LateSegments:
-    """The missing segments of one watch. Of too many it forgets some, and their gaps stand."""
+    """The missing segments of one watch. It warns of those that it gives up."""
 
     def __init__(self, read: Callable[[Missed], Awaitable[list[TwinUpdate]]]) -> None:
         """`read` returns what has arrived, and takes that out of the owed series."""
-        self._read, self._missed = read, deque[Missed](maxlen=_SEGMENTS_MAX)
+        self._read, self._missed = read, deque[Missed]()
         self._late = deque[TwinUpdate]()
-        self._asking: asyncio.Task[list[TwinUpdate]] | None = None
+        self._asking: asyncio.Task[None] | None = None
         self._next: asyncio.Task[TwinUpdate | None] | None = None
 
     def add(self, missed: Missed) -> None:
         """Notes a segment. It is asked for first, since a new one is the likeliest to arrive."""
         self._missed.appendleft(missed)
-        while sum(len(each.series) for each in self._missed) > _SERIES_MAX:
-            self._missed.pop()
+        while len(self._missed) > _SEGMENTS_MAX or (
+            sum(len(each.series) for each in self._missed) > _SERIES_MAX
+        ):
+            _give_up("misses too much, and stops waiting for", [self._missed.pop().notice])
 
     async def next_of(
         self, updates: AsyncIterator[TwinUpdate], reached: Cursor
@@ -55,26 +60,40 @@ class LateSegments:
             await asyncio.wait([following, asking], return_when=asyncio.FIRST_COMPLETED)
             if asking.done():
                 self._asking = None
-                self._late += asking.result()
+                asking.result()
                 return await self.next_of(updates, reached)
         self._next = None
         return await following
 
-    async def _ask(self) -> list[TwinUpdate]:
-        pause, late = _PAUSE_SECONDS, list[TwinUpdate]()
-        while self._missed and not late:
+    async def _ask(self) -> None:
+        pause = _PAUSE_SECONDS
+        while self._missed and not self._late:
             missed = self._missed.popleft()
-            await asyncio.sleep(pause)
-            with suppress(LedgerError):  # its gap is reported, and its turn comes again
-                late = await self._read(missed)
-            if missed.series:
-                self._missed.append(missed)
-                pause = min(2 * pause, _PAUSE_SECONDS_MAX)
-        return late
+            try:
+                await asyncio.sleep(pause)
+                with suppress(LedgerError):  # its gap is reported, and its turn comes again
+                    self._late += await self._read(missed)
+            finally:
+                if missed.series:
+                    self._missed.append(missed)
+                    pause = min(2 * pause, _PAUSE_SECONDS_MAX)
 
     async def aclose(self) -> None:
         """Ends its tasks."""
         await cancel_and_wait(*filter(None, [self._asking, self._next]))
+        if owed := [*(each.notice for each in self._missed), *self._late]:
+            _give_up("ends without the samples of", owed)
+
+
+def _give_up(verb: str, owed: list[TwinUpdate]) -> None:
+    """Names the cursor of the first notice, which is the one before its transaction."""
+    count = len({(each.cursor, each.operation_index) for each in owed})
+    cursor = str(min(each.cursor for each in owed))
+    text = (
+        f"The watch {verb} {plural(count, 'segment')}, which its later cursors skip. Read the"
+        f" periods of the gaps, or watch after {cursor}, which repeats the updates since."
+    )
+    warn([Finding("SERIES_HAS_GAPS", text, cursor=cursor)], may_raise=False)
 
 
 async def _next(updates: AsyncIterator[TwinUpdate]) -> TwinUpdate | None:
