@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.courier import Courier
 from twinledger.client.delivery.journal import Ending, commit
 from twinledger.client.delivery.loads import (
@@ -26,7 +25,6 @@ from twinledger.client.delivery.loads import (
 )
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
-from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Privacy
 from twinledger.client.records.receipts import TransactionReceipt
@@ -249,11 +247,18 @@ class Recorder(Courier):
             given, samples = samples, (await self.route({twin_id: samples})).get(twin_id, {})
         except LedgerError as error:
             raise self.give_up(error) from error
-        for series in (each for each in given if given[each] and each not in samples):
-            refuse_if_asking("it would hold samples of a private series")
-            warn(
-                filter(None, [time_warning((twin_id, SERIES + series), given[series].times_us, ())])
-            )
+        if not (private := {name: it for name, it in given.items() if name not in samples and it}):
+            await self._send_call(twin_id, samples, one_by_one=one_by_one)
+            return self._receipts
+        refuse_if_asking("it would hold samples of a private series")
+        async with self._writer.planner.sending_private(twin_id, private, self._timeout_seconds):
+            await self._send_call(twin_id, samples, one_by_one=one_by_one)
+        return self._receipts
+
+    async def _send_call(
+        self, twin_id: str, samples: Mapping[str, Samples], *, one_by_one: bool
+    ) -> None:
+        """Sends these public samples, and the private ones that `route` has kept."""
         for part in readings(samples) if one_by_one else [samples]:
             self.enqueue({twin_id: part})
         first = {series for _, series in times_of(self._queue[0])} if self._queue else set()
@@ -272,7 +277,6 @@ class Recorder(Courier):
             await self._deliver_all()
         except LedgerError as error:
             raise self.give_up(error) from error
-        return self._receipts
 
     async def hold_back_history(self, old_before_us: int) -> None:
         """Rejects the old samples of each twin on which they would command a machine."""

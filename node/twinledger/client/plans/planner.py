@@ -7,7 +7,8 @@ writes every second hardly pays for that. All other writes are a *stream*.
 
 import math
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -22,7 +23,9 @@ from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.samples import Samples
 from twinledger.client.sending.consent import current_consent
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
@@ -260,6 +263,19 @@ class Planner:
                 plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
                 findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
+
+    @asynccontextmanager
+    async def sending_private(
+        self, twin_id: str, samples: Mapping[str, Samples], seconds: float | None
+    ) -> AsyncIterator[None]:
+        """Warns of the times of private samples, which count as written unless the block fails."""
+        times = {(twin_id, SERIES + name): each.times_us for name, each in samples.items()}
+        try:
+            warn((await self.time_checks.of_times(times, seconds)).values())
+            yield
+        except BaseException:
+            self.time_checks.forget_parts(times)
+            raise
 
     def forget(self, operations: Sequence[Operation]) -> None:
         """Notes that operations were not written after all."""

@@ -8,11 +8,13 @@ import asyncio
 import math
 import time
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import redirected
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import (
     BOTH_COUNT,
@@ -28,6 +30,7 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
+from twinledger.client.samples import Samples
 from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
@@ -36,8 +39,12 @@ from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 
 if TYPE_CHECKING:
+    from twinledger.client import series_reads
+    from twinledger.client.private_series.reading import latest
     from twinledger.client.reading.series import recorded_samples
 else:
+    latest = deferred("twinledger.client.private_series.reading.latest")
+    series_reads = deferred("twinledger.client.series_reads")
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
 
 THOROUGH_READS: Final = 16
@@ -93,10 +100,22 @@ class TimeChecks:
         """
         if not (times := stated_times(operations)):
             return {}
+        exempt = {each.create_twin.twin_id for each in operations}, guarded_parts(operations)
+        return await self.of_times(times, seconds, *exempt, dry_run=dry_run, is_backlog=is_backlog)
+
+    async def of_times(
+        self,
+        times: Mapping[TwinKey, list[int]],
+        seconds: float | None,
+        created: Collection[str] = (),
+        guarded: Collection[TwinKey] = (),
+        *,
+        dry_run: bool = False,
+        is_backlog: bool = False,
+    ) -> dict[TwinKey, Finding]:
+        """Does the same for bare times, as of private samples, which are in no operation."""
         if len(self._known) > _PARTS_MAX:
             self._known.clear()
-        created = {each.create_twin.twin_id for each in operations}
-        guarded = guarded_parts(operations)
         texts: dict[TwinKey, Finding | None] = {}
         unsure: dict[str, dict[TwinKey, list[int]]] = {}
         now_us = self._session.time.now_us
@@ -125,7 +144,11 @@ class TimeChecks:
 
     def forget(self, operations: Iterable[Operation]) -> None:
         """Forgets a write that failed, so that its repetition causes no warning."""
-        for part in stated_times(operations):
+        self.forget_parts(stated_times(operations))
+
+    def forget_parts(self, parts: Iterable[TwinKey]) -> None:
+        """Does the same after `of_times`."""
+        for part in parts:
             self._known.pop(part, None)
 
     def _needs_read(
@@ -155,48 +178,70 @@ class TimeChecks:
                     twin_id = waiting.popleft()
                     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_TWIN_ID):
                         twin = await self._reads.twin(twin_id, None)
+                        spans = await self._spans(twin, unsure[twin_id])
                         for part, times_us in unsure[twin_id].items():
-                            await self._compare(twin, part, times_us, texts)
+                            await self._compare(twin, part, times_us, spans.get(part[1]), texts)
 
-        await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
+        with redirected(lambda _: None):  # the gaps of these reads do not concern a writer
+            await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
+
+    async def _spans(self, twin: Twin, parts: Collection[TwinKey]) -> dict[str, range]:
+        """Returns the times between which the readable samples of each series lie, by path."""
+        spans = {it.name: range(it.earliest_us, it.latest_us + 1) for it in twin.series}
+        if private := [it for it in twin.private_series if (twin.id, SERIES + it.name) in parts]:
+            query = self._session, self._reads, replace(twin, private_series=tuple(private))
+            for it in (await latest.with_latest(*query, None, is_past=False)).private_latest:
+                if it.time_us is not None:
+                    spans[it.name] = range(it.time_us + 1)
+        return {SERIES + name: span for name, span in spans.items()}
 
     async def _compare(
-        self, twin: Twin, part: TwinKey, times_us: list[int], texts: dict[TwinKey, Finding | None]
+        self,
+        twin: Twin,
+        part: TwinKey,
+        times_us: list[int],
+        span: range | None,
+        texts: dict[TwinKey, Finding | None],
     ) -> None:
         by_memory = texts[part]
         if not part[1].startswith(SERIES):
             replaced_us = replaced_times(part[1], _value_times(twin))
             texts[part] = time_warning(part, times_us, replaced_us) or by_memory
-        for series in (each for each in twin.series if SERIES + each.name == part[1]):
+        if span:
             known = self._known.setdefault(part, _Known())
-            known.latest_us = max(known.latest_us, series.latest_us)
-            if inside := [t for t in times_us if series.earliest_us <= t <= series.latest_us]:
+            known.latest_us = max(known.latest_us, span[-1])
+            if inside := [t for t in times_us if t in span]:
                 text = (
                     f"{subject(part)} already has samples in this period, which could not be"
                     f" compared with the new ones. {BOTH_COUNT}"
                 )
                 note = Finding("NOT_CHECKED", text, Weight.NOTE, twin=twin.id, path=part[1])
                 texts[part] = by_memory or note  # this stays if the read fails
-                if (recorded_us := await self._recorded(twin.id, series.name, inside)) is not None:
+                if (recorded_us := await self._recorded(twin, part[1], inside)) is not None:
                     texts[part] = time_warning(part, times_us, recorded_us) or by_memory
 
-    async def _recorded(self, twin_id: str, series: str, times_us: list[int]) -> list[int] | None:
+    async def _recorded(self, twin: Twin, path: str, times_us: list[int]) -> list[int] | None:
         """Returns the times of the samples in the span of some times; None if they are too many."""
         first_us, last_us = min(times_us), max(times_us)
         hours = first_us - first_us % HOUR_US, last_us - last_us % HOUR_US + HOUR_US
-        totals = await self._reads.totals(twin_requests.totals(twin_id, series, *hours), None)
-        if not (count := sum(each.count for each in totals)):
+        query = self._session, self._reads, twin.id, path.removeprefix(SERIES)
+        if any(SERIES + each.name == path for each in twin.private_series):
+            reader, count = series_reads.SeriesReader(*query), 0
+            read: Callable[[Timestamp, Timestamp], Awaitable[Samples]] = reader.samples
+            with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
+                count = (await reader.totals(*hours, None)).count
+        else:
+            read = partial(recorded_samples.read_samples, *query)
+            totals = await self._reads.totals(twin_requests.totals(*query[2:], *hours), None)
+            count = sum(each.count for each in totals)
+        if not count:
             return []
         if time.monotonic() - self._compared_since > _TRUST_SECONDS:
             self._compared_count, self._compared_since = 0, time.monotonic()
         if self._compared_count + count <= _COMPARED_MAX:
             self._compared_count += count
             with suppress_codes(Code.PRUNED):
-                bounds = Timestamp(first_us), Timestamp(last_us + 1)
-                samples = await recorded_samples.read_samples(
-                    self._session, self._reads, twin_id, series, *bounds
-                )
-                return samples.times_us
+                return (await read(Timestamp(first_us), Timestamp(last_us + 1))).times_us
         return None
 
 

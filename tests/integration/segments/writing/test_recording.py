@@ -82,6 +82,17 @@ def test_a_call_begins_a_public_series_beside_private_ones_only_if_it_says_so(si
     assert (values(clinic, twin), values(clinic, twin, "heat")) == ([], [2.0, 3.0])
 
 
+def test_a_time_that_a_private_series_has_is_a_warning_for_its_readers(site, clinic, twin):
+    gateway, time_us = site.client("clinic/gateway"), clinic.now_us - HOUR_US
+    clinic.twins.record(twin, {"pulse": [(time_us, 1), (time_us + 2, 2)]}, readers=INSURER)
+    with pytest.raises(LedgerWarning, match="already has a sample"):
+        gateway.twins.record(twin, {"pulse": [(time_us, 1), (time_us + 1, 3)]})
+    gateway.twins.record(twin, {"pulse": [(time_us + 1, 3)]})
+    clinic.access.grant(twin, "identity:maker/monitor", [Permission.WRITE])
+    site.client("maker/monitor").twins.record(twin, {"pulse": [(time_us, 4)]})
+    assert values(clinic, twin) == [1, 2, 3, 4]
+
+
 def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clinic, twin):
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
 

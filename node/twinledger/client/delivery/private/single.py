@@ -9,12 +9,12 @@ from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
-from twinledger.client.plans.times import time_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.oversights import check_call
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.inputs.positions import check_positions
@@ -40,6 +40,7 @@ class PrivateWrite:
 
     def __init__(self, writer: Writer, courier: PrivateCourier, twin_id: str, series: str) -> None:
         self._writer, self._courier, self._names = writer, courier, (twin_id, series)
+        self._samples: dict[str, Samples] = {}
         self.receipts: list[TransactionReceipt] = []
         self.terms: SeriesTerms = courier.terms.twins[twin_id].series[series]
 
@@ -66,9 +67,11 @@ class PrivateWrite:
         self._courier.left()
         self._courier.runs = [Run(*self._names, samples, ())]
         parcels = [*(await self._courier.check()).parcels()]
-        subject = self._names[0], f"telemetry/{self._names[1]}"
-        warn(filter(None, [time_warning(subject, samples.times_us, ())]))
+        self._samples = {self._names[1]: samples}
         if dry_run:
+            times = {(self._names[0], SERIES + self._names[1]): samples.times_us}
+            checks = self._writer.planner.time_checks
+            warn((await checks.of_times(times, None, dry_run=True)).values())
             await self._courier.try_out()
         segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
         operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
@@ -85,5 +88,6 @@ class PrivateWrite:
             transaction = await self._writer.sender.sign(plan.operations, (), next(lifetimes))
             self.receipts.append(await submit_surely(self._writer, None, transaction))
 
-        await self._courier.deliver(send, together=together)
+        async with self._writer.planner.sending_private(self._names[0], self._samples, None):
+            await self._courier.deliver(send, together=together)
         return self.receipts
