@@ -30,7 +30,6 @@ from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import PropertyClaim
-from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.verify import check_claim, trusted_head, verify
 from twinledger.twins.approvals import approval_key
 from twinledger.twins.content.records import content_leaf_key
@@ -42,7 +41,9 @@ if TYPE_CHECKING:
     from twinledger.ledger.content import header
     from twinledger.proofs import approvals, traces
     from twinledger.proofs.checking import openings
+    from twinledger.proofs.series import result as series_result
 else:
+    series_result = deferred("twinledger.proofs.series.result")
     header = deferred("twinledger.ledger.content.header")
     openings = deferred("twinledger.proofs.checking.openings")
     approvals = deferred("twinledger.proofs.approvals")
@@ -329,7 +330,7 @@ class Proof:
             openings.with_file(self.proven, Path(path).name, header.read_chunks(file))
 
     @property
-    def series(self) -> ProvenSeries | None:
+    def series(self) -> "series_result.ProvenSeries | None":
         """The samples, totals and gaps, if this is the proof of a private series."""
         return self.proven.claim.series
 

@@ -26,10 +26,18 @@ from twinledger.twins.series.range_totals import Totals
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.private_series.reading import answers, latest, watching
+    from twinledger.client.private_series.reading import (
+        answers,
+        holder_calls,
+        latest,
+        pages,
+        watching,
+    )
     from twinledger.client.reading import streams
     from twinledger.client.reading.series import filled_hours, recorded_samples
 else:
+    pages = deferred("twinledger.client.private_series.reading.pages")
+    holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
     answers = deferred("twinledger.client.private_series.reading.answers")
     latest = deferred("twinledger.client.private_series.reading.latest")
     watching = deferred("twinledger.client.private_series.reading.watching")
@@ -100,8 +108,8 @@ class SeriesReader:
         """Returns the private part. Without one, it `warns` if the series does not exist."""
         record = await self.reads.private_series(self.twin_id, self.series, seconds)
         if record and (height is None or record.bindings[0].begun <= height):
-            query = self.session, self.reads, self.twin_id, record
-            return answers.PrivatePart(*query, height=height, seconds=seconds)
+            calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
+            return answers.PrivatePart(pages.SeriesPages(calls, self.twin_id, record, height))
         if warns:
             await warn_if_no_series(self.session, self.twin_id, self.series)
         return None

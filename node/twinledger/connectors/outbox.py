@@ -93,8 +93,8 @@ class Outbox:
             max_age_seconds: How long readings are collected for one transaction.
             one_by_one: Send each sample of a series in a transaction of its own, so that rules of
                 the first edition see them all. That is much slower.
-            public: Record a series even if it has the name of a private property. Otherwise its
-                readings are set aside.
+            public: Record a series even if it has the name of a private property, or nearly that of
+                a private series. Otherwise its readings are set aside.
             readers: Make the series private, as in `Twins.record`. It then takes no properties. A
                 reading that was put as private stays so, however the file is opened later.
             keep: As in `Twins.record`.
@@ -102,11 +102,7 @@ class Outbox:
             ignore_rules: As in `Twins.record`.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
         """
-        if not (max_bytes > 0 and max_age_seconds >= 0):
-            detail = "max_bytes must be positive, and max_age_seconds must not be negative"
-            raise LedgerError(Code.BAD_REQUEST, detail)
-        if copies not in range(READERS_MAX + 1):
-            raise LedgerError(Code.BAD_REQUEST, f"copies is at most {READERS_MAX}")
+        _check_limits(max_bytes, max_age_seconds, copies)
         self._privacy = privacy if (privacy := Privacy.of(readers, keep)).is_asked else None
         self._copies, self._ignores_rules = copies, ignore_rules
         self.problems: Problems = Problems(on_problem)
@@ -400,6 +396,14 @@ class Outbox:
             if not each.stored.done():
                 each.stored.set_exception(self._stopped)
         self._announce_progress()
+
+
+def _check_limits(max_bytes: int, max_age_seconds: float, copies: int) -> None:
+    if not (max_bytes > 0 and max_age_seconds >= 0):
+        detail = "max_bytes must be positive, and max_age_seconds must not be negative"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    if copies not in range(READERS_MAX + 1):
+        raise LedgerError(Code.BAD_REQUEST, f"copies is at most {READERS_MAX}")
 
 
 def _as_delay(error: LedgerError) -> LedgerError:

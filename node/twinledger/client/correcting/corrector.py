@@ -44,7 +44,10 @@ from twinledger.twins.series.totals import hour_text, sample_bytes
 if TYPE_CHECKING:
     from twinledger.client.correcting import private_hours
     from twinledger.client.delivery.private import corrections as private_corrections
+    from twinledger.client.private_series.reading import holder_calls, pages
 else:
+    pages = deferred("twinledger.client.private_series.reading.pages")
+    holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
     private_hours = deferred("twinledger.client.correcting.private_hours")
     private_corrections = deferred("twinledger.client.delivery.private.corrections")
 
@@ -163,7 +166,8 @@ class SeriesCorrector:
     ) -> Corrected | None:
         """Corrects private samples. Returns None if all are from when the series was public."""
         times_us, seconds = {each.change.time_us for each in wanted}, self.timeout_seconds
-        hours = private_hours.PrivateHours(self.session, self.reads, twin.id, record, seconds)
+        calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
+        hours = private_hours.PrivateHours(pages.SeriesPages(calls, twin.id, record))
         await hours.read(times_us)
         spans = [
             range(it.earliest_us, it.latest_us + 1) for it in twin.series if it.name == self.series

@@ -8,19 +8,15 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
-from twinledger.client.connection.session import Session
 from twinledger.client.correcting.hours import Hour
-from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.series.filled_hours import hour_of
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.series.gaps import GapKind
-from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.private.keys import KeyParts
 from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
@@ -41,16 +37,8 @@ class PrivateHours:
         absent_us: Those times that have no private sample.
     """
 
-    def __init__(
-        self,
-        session: Session,
-        reads: Reads,
-        twin_id: str,
-        record: PrivateSeries,
-        seconds: float | None,
-    ) -> None:
-        self._pages = SeriesPages(HolderCalls(session, reads, seconds), twin_id, record)
-        self._name = f"{record.name} of {twin_id}"
+    def __init__(self, pages: SeriesPages) -> None:
+        self._pages, self._name = pages, f"{pages.record.name} of {pages.twin_id}"
         self._samples = defaultdict[int, Samples](Samples)
         self._corrections = defaultdict[int, list[Correction]](list)
         self._bindings = defaultdict[bytes, list[int]](list)

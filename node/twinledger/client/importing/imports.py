@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds
@@ -23,6 +23,9 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.consortium.operations.kind import read_reason
 from twinledger.inputs.findings import findings
 from twinledger.ledger.errors import Code, LedgerError
+
+if TYPE_CHECKING:
+    from twinledger.client.importing.importer import Importer
 
 
 @checked_methods
@@ -84,36 +87,22 @@ class Imports:
             LedgerError: FILE_AMBIGUOUS, as a `FileAmbiguous` with all questions; FILE_UNREADABLE or
                 FILE_TOO_LARGE; the errors of `Models.add` about DTDL documents.
         """
-        # The importer takes long to load, and most programs never use it.
-        from twinledger.client.importing.importer import Importer  # noqa: PLC0415
-
         if not sources:
             raise LedgerError(Code.BAD_REQUEST, "an import needs a file or a DataFrame")
-        if on_conflict not in [*OnConflict]:
-            raise LedgerError(Code.BAD_REQUEST, "on_conflict must be 'stop', 'skip' or 'write'")
-        if correct != bool(reason):
-            raise LedgerError(Code.BAD_REQUEST, "correct and reason need each other")
-        read_reason(reason, is_required=correct)
-        importer = Importer(
-            self._session,
-            self._writer,
-            self._reads,
-            self._history,
-            progress,
-            timeout_seconds,
-            entries_max,
-        )
-        private = Privacy.of(readers, keep).readers, keep, copies, ignore_rules
-        choices = Choices(
-            OnConflict(on_conflict),
-            skip_refused,
-            create_missing,
-            reason,
-            public,
-            allow_commands,
-            *private,
-        )
+        policy = _conflict_policy(on_conflict, reason, corrects=correct)
+        general = policy, skip_refused, create_missing, reason, public, allow_commands
+        choices = Choices(*general, Privacy.of(readers, keep).readers, keep, copies, ignore_rules)
+        importer = self._importer(progress, timeout_seconds, entries_max)
         return await importer.plan(sources, mapping, options, choices)
+
+    def _importer(
+        self, progress: ProgressCallback | None, seconds: float | None, entries_max: int | None
+    ) -> "Importer":
+        # It takes long to load, and most programs never use it.
+        from twinledger.client.importing.importer import Importer  # noqa: PLC0415
+
+        parts = self._session, self._writer, self._reads, self._history
+        return Importer(*parts, progress, seconds, entries_max)
 
     async def run(
         self,
@@ -133,13 +122,8 @@ class Imports:
                 CONFIRMATION_OUTDATED if comparing again gives another plan;
                 IMPORT_INCOMPLETE, with the cause and what was recorded.
         """
-        from twinledger.client.importing.importer import Importer  # noqa: PLC0415
-
         refuse_if_asking("an import is many transactions")
-        importer = Importer(
-            self._session, self._writer, self._reads, self._history, progress, timeout_seconds
-        )
-        return await importer.run(plan, exactly=exactly)
+        return await self._importer(progress, timeout_seconds, None).run(plan, exactly=exactly)
 
     async def load(
         self, *sources: Any, timeout_seconds: Seconds | None = None, **options: Any
@@ -158,3 +142,12 @@ class Imports:
         rejections = (f"Rejected: {each}" for each in result.rejections)
         warn(findings(Code.IMPORT_REFUSED, rejections), may_raise=False)
         return result
+
+
+def _conflict_policy(on_conflict: str, reason: str, *, corrects: bool) -> OnConflict:
+    if on_conflict not in [*OnConflict]:
+        raise LedgerError(Code.BAD_REQUEST, "on_conflict must be 'stop', 'skip' or 'write'")
+    if corrects != bool(reason):
+        raise LedgerError(Code.BAD_REQUEST, "correct and reason need each other")
+    read_reason(reason, is_required=corrects)
+    return OnConflict(on_conflict)

@@ -2,17 +2,22 @@
 
 from dataclasses import field
 from enum import StrEnum
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from twinledger.client.wire import PropertyValue
-from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.content.statement import Statement
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.content.records import Content
 from twinledger.v1.content_pb2 import HolderStatement
+
+if TYPE_CHECKING:
+    from twinledger.ledger.content import collection_statement
+else:
+    collection_statement = deferred("twinledger.ledger.content.collection_statement")
 
 
 def _error_to_json(error: LedgerError | None) -> Any:
@@ -172,7 +177,7 @@ class SeriesHolder:
 
     member: str
     state: HolderState
-    statement: CollectionStatement | None
+    statement: "collection_statement.CollectionStatement | None"
     signed: HolderStatement | None
     error: LedgerError | None
     owes_deletion: bool

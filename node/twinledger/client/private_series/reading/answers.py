@@ -6,19 +6,15 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
-from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.filled_hours import hour_of
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.inputs.findings import findings
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.series.gaps import Gap, merged
 from twinledger.proofs.wording.phrases import moment, plural
-from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.series.corrections import Correction
 from twinledger.twins.series.range_totals import Totals, combined
 
@@ -56,18 +52,8 @@ def _sum(public: Totals, parts: Iterable[Totals], gaps: tuple[Gap, ...]) -> Tota
 class PrivatePart:
     """One read. Each method raises SERIES_IS_PRIVATE or SERIES_ERASED if it can read nothing."""
 
-    def __init__(
-        self,
-        session: Session,
-        reads: Reads,
-        twin_id: str,
-        record: PrivateSeries,
-        *,
-        height: int | None = None,
-        seconds: float | None = None,
-    ) -> None:
-        self._reads, self._names = reads, (twin_id, record.name)
-        self._pages = SeriesPages(HolderCalls(session, reads, seconds), twin_id, record, height)
+    def __init__(self, pages: SeriesPages) -> None:
+        self._pages, self._names = pages, (pages.twin_id, pages.record.name)
 
     async def add_samples(self, samples: Samples, times_us: range) -> None:
         """Appends the private samples of a range to its public ones."""
@@ -101,7 +87,7 @@ class PrivatePart:
         hours = [hour async for page in pages for hour in page.hours]
         if self._pages.refusal:
             request = twin_requests.totals(*self._names, from_us, to_us)
-            public = (await self._reads.totals(request, None))[0].count
+            public = (await self._pages.calls.reads.totals(request, None))[0].count
         gaps = self._gaps(range(from_us, to_us), has_public=bool(public))
 
         def completed(row: Totals) -> Totals:
