@@ -48,10 +48,12 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
     async def work(ledger: Ledger) -> tuple[Protocol, int]:
         now = await ledger.consortium(allow_uncertified=True)
         protocol, height = now.protocol or Protocol(), max(now.height, await ledger.linearize())
-        if protocol.at(height + 1) < protocol.version:
+        # Release 1.1.0 adds rules under protocol 3 only after its first block.
+        last = protocol.activation_height - (protocol.version <= STABLE_VERSION)
+        if height < last:
             if not force:
                 (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
-            height = await fill_blocks(ledger, height, protocol.activation_height - 1, blocks)
+            height = await fill_blocks(ledger, height, last, blocks)
         elif protocol.version < STABLE_VERSION:
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
         return protocol, height
