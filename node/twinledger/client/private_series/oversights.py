@@ -48,7 +48,7 @@ async def check_stream(
     queued = by_twin([it for it in [*waiting] if it[0] in twin_ids] if new else ())
     for (twin_id, name), twin in new.items():
         alike = (it for it in queued.get(twin_id, ()) if folded(it) == folded(name))
-        if private := next(alike, ""):
+        if private := twin.series[name].resembles or next(alike, ""):
             refused[twin_id, name] = _refusal(twin_id, name, f"the private series {private}")
         elif twin.number or twin_id in queued:
             text = f"{twin_id} has private series, but {name} begins in PUBLIC, for ever."

@@ -82,6 +82,24 @@ def test_a_call_begins_a_public_series_beside_private_ones_only_if_it_says_so(si
     assert (values(clinic, twin), values(clinic, twin, "heat")) == ([], [2.0, 3.0])
 
 
+def test_a_batcher_that_may_not_read_hands_back_a_lookalike_and_warns_of_another_name_once(
+    site, clinic, new_twin
+):
+    twin = new_twin("Stretcher")
+    clinic.submit(op.bind_series(twin, ["heartRate"], BOTH))
+    clinic.access.grant(twin, "identity:maker/monitor", [Permission.WRITE])
+    with (  # noqa: PT031
+        pytest.warns(LedgerWarning, match="battery begins in PUBLIC") as caught,
+        site.client("maker/monitor").twins.batcher() as batcher,
+    ):
+        for value in (1, 2):
+            for name in ("Heart_Rate", "battery", "heartRate"):
+                batcher.add(twin, name, value)
+            with refused(Code.BAD_REQUEST, "the private series heartRate"):
+                batcher.flush()
+    assert (len(caught), clinic.twins.get(twin).latest) == (1, {"battery": 2, "heartRate": 2})
+
+
 def test_a_time_that_a_private_series_has_is_a_warning_for_its_readers(site, clinic, twin):
     gateway, time_us = site.client("clinic/gateway"), clinic.now_us - HOUR_US
     clinic.twins.record(twin, {"pulse": [(time_us, 1), (time_us + 2, 2)]}, readers=INSURER)
