@@ -1,6 +1,7 @@
 package twinledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -19,11 +20,21 @@ import (
 // member's node may see it. Any other node gets a plain value only after a node has said that its
 // path is not private. The question is a simulation that sets the paths to null, so it holds no
 // value. It goes to the own member's node, and only if that is down to the recipient itself.
-// A sample counts as a value for its series' name in both sections. Its series may be private too,
-// even before it exists, so the question also records a zero there, at the time 1.
+// A sample counts as a value for its series' name in both sections.
+//
+// A series can turn private at any time, and no declaration makes it public. So the question about
+// series, which is GetWriteTerms, is asked for every transaction.
 
-// A twinPath is a twin's id, and a path that begins with its section.
+// A twinPath is a twin's id, and a path that begins with its section or with seriesPrefix.
 type twinPath struct{ twin, path string }
+
+const (
+	seriesPrefix   = "telemetry/"
+	seriesAtOnce   = 500
+	seriesDepthMax = 16
+)
+
+func (p twinPath) isSeries() bool { return strings.HasPrefix(p.path, seriesPrefix) }
 
 func pathOf(twin string, section pb.Section, path string) twinPath {
 	if section == pb.Section_SECTION_DESIRED {
@@ -55,22 +66,24 @@ func carrierOf(operation *pb.Operation) carrier {
 	return operation.GetUpdateTwin()
 }
 
-func plainValuesOf(operations []*pb.Operation) (v plainValues) {
+// plainValuesOf returns only the series for a transaction that is declared public.
+func plainValuesOf(operations []*pb.Operation, isPublic bool) (v plainValues) {
 	erased := map[twinPath]bool{}
 	for i, operation := range operations {
+		paths := sampledPaths(operation, isPublic)
 		for _, change := range carrierOf(operation).GetChanges() {
 			path := pathOf(carrierOf(operation).GetTwinId(), change.GetSection(), change.GetPath())
 			if change.GetDelete() {
 				v.deleted = append(v.deleted, path)
 			} else if !erased[path] {
-				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
+				paths = append(paths, path)
 			}
 		}
-		for _, path := range sampledPaths(operation) {
-			v.paths, v.operations = append(v.paths, path), append(v.operations, i)
-		}
 		for _, asked := range operation.GetAskApproval().GetOperations() { // no erasure frees a path for these
-			for _, path := range plainValuesOf([]*pb.Operation{asked}).paths {
+			paths = append(paths, plainValuesOf([]*pb.Operation{asked}, isPublic).paths...)
+		}
+		for _, path := range paths {
+			if !isPublic || path.isSeries() {
 				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
 			}
 		}
@@ -83,20 +96,22 @@ func plainValuesOf(operations []*pb.Operation) (v plainValues) {
 	return v
 }
 
-// sampledPaths returns the name of each series that gets a new value, in both sections.
-func sampledPaths(operation *pb.Operation) (paths []twinPath) {
-	add := func(twin, series string) {
-		paths = append(paths, twinPath{twin, "reported/" + series}, twinPath{twin, "desired/" + series})
+// sampledPaths returns each series that must not be private. If one gets a new value, its name in both
+// sections is added. Samples from before a series was private may be corrected in public.
+func sampledPaths(operation *pb.Operation, isPublic bool) (paths []twinPath) {
+	add := func(twin, series string, hasValue bool) {
+		if paths = append(paths, twinPath{twin, seriesPrefix + series}); hasValue {
+			paths = append(paths, twinPath{twin, "reported/" + series}, twinPath{twin, "desired/" + series})
+		}
 	}
 	hasValue := func(change *pb.SampleChange) bool { return change.GetNewValue() != nil }
 	for _, batch := range operation.GetRecord().GetBatches() {
-		add(operation.GetRecord().TwinId, batch.Series)
-		paths = append(paths, twinPath{operation.GetRecord().TwinId, "telemetry/" + batch.Series})
+		add(operation.GetRecord().TwinId, batch.Series, true)
 	}
-	if m := operation.GetCorrectSamples(); slices.ContainsFunc(m.GetChanges(), hasValue) {
-		add(m.TwinId, m.Series)
-	} else if m := operation.GetRecountSamples(); slices.ContainsFunc(m.GetChanges(), hasValue) {
-		add(m.TwinId, m.Series)
+	if m := operation.GetCorrectSamples(); m != nil && !isPublic {
+		add(m.TwinId, m.Series, slices.ContainsFunc(m.Changes, hasValue))
+	} else if m := operation.GetRecountSamples(); m != nil && !isPublic {
+		add(m.TwinId, m.Series, slices.ContainsFunc(m.Changes, hasValue))
 	}
 	return paths
 }
@@ -122,6 +137,10 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	})
 	if unknown := l.public.unknown(t.values.paths); first < 0 && len(unknown) > 0 {
 		private, err := l.privateAmong(ctx, n, unknown)
+		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
+		if err == nil && first < 0 && len(t.targets) > 1 {
+			first, err = firstMadePrivate(ctx, cmp.Or(l.ownNode(), n), t)
+		}
 		if errors.Is(err, ErrNoLeader) {
 			if ordered, _ := isOrdered(); ordered {
 				return n, nil
@@ -130,7 +149,6 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 		if err != nil {
 			return nil, err
 		}
-		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
 	}
 	if first < 0 {
 		return n, nil
@@ -147,6 +165,49 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first])
 	refusal.Fields = map[string]string{"kept_out": strconv.Itoa(t.values.operations[first])}
 	return nil, asKeptOut(refusal, t, false)
+}
+
+// firstMadePrivate returns the position among the paths of a series that the transaction itself makes
+// private, or -1. It simulates the operations that could, without their values, and a zero for each batch.
+func firstMadePrivate(ctx context.Context, n *node, t *Transaction) (int, error) {
+	signed, body, request := &pb.SignedTransaction{}, &pb.TransactionBody{}, &pb.SimulateRequest{}
+	err := proto.Unmarshal(t.raw, signed)
+	if err = cmp.Or(err, proto.Unmarshal(signed.Body, body)); err != nil {
+		return -1, err
+	}
+	var kept []int
+	hasSamples := false
+	for i, operation := range body.Operations {
+		switch kind := operation.Kind.(type) {
+		case *pb.Operation_BindSeries, *pb.Operation_SetPrivateModel, *pb.Operation_TransferTwin:
+		case *pb.Operation_CreateTwin:
+			kind.CreateTwin.Changes = nil
+		case *pb.Operation_MigrateTwin:
+			kind.MigrateTwin.Changes = nil
+		case *pb.Operation_Record:
+			if hasSamples = len(kept) > 0; !hasSamples {
+				continue
+			}
+			for j, batch := range kind.Record.Batches {
+				kind.Record.Batches[j] = &pb.Batch{Series: batch.Series, TimesUs: []int64{1}, Ints: []int64{0}}
+			}
+		default:
+			continue
+		}
+		kept, request.Operations = append(kept, i), append(request.Operations, Must(Marshal(operation)))
+	}
+	if !hasSamples {
+		return -1, nil
+	}
+	request.IsPublic = strings.HasPrefix(string(body.Salt), publicSalt)
+	answer, err := n.ledger.Simulate(ctx, request)
+	if errors.Is(err, ErrAccessDenied) { // it may write what it may not simulate
+		return -1, nil
+	} else if code := Code(answer.GetReceipt().GetCode()); code != ErrPropertyIsPrivate && code != ErrSeriesIsPrivate {
+		return -1, err
+	}
+	failed := min(answer.Receipt.GetFailedOperation(), uint32(len(kept)-1))
+	return max(0, slices.Index(t.values.operations, kept[failed])), nil
 }
 
 // asKeptOut turns the refusal of a transaction that would expose a value into its rejection. If
@@ -230,22 +291,31 @@ func (l *Ledger) askPrivate(
 	ctx context.Context, n *node, paths []twinPath, patience time.Duration,
 ) (map[twinPath]bool, error) {
 	limit := func(name string) int { return int(min(max(1, l.limits["/limits/max_"+name]), 1<<30)) }
-	var left []twinPath
+	var left, series []twinPath
 	var nulls [][]byte
 	for _, path := range paths {
-		if null := nullFor(path, limit("path_depth")); null != nil {
-			left, nulls = append(left, path), append(nulls, null)
+		if !twinGrammar.isLegal(path.twin) {
+			continue
+		} else if path.isSeries() {
+			series = append(series, path)
+		} else if name := path.legalName(limit("path_depth")); name != "" {
+			left, nulls = append(left, path), append(nulls, nullFor(path, name))
+		}
+	}
+	private := map[twinPath]bool{}
+	for some := range slices.Chunk(series, seriesAtOnce) {
+		if err := n.notePrivateSeries(ctx, some, private, patience); err != nil {
+			return nil, err
 		}
 	}
 	if len(left) == 0 {
-		return nil, nil
+		return private, nil
 	}
 	if err := n.linearize(ctx, patience); err != nil {
 		return nil, err
 	}
 	// A path takes less than 1 KiB and 300 units of work.
 	most := max(1, min(128, limit("operations"), limit("transaction_bytes")>>10, limit("block_work")/300)-1)
-	private := map[twinPath]bool{}
 	for len(left) > 0 {
 		count := min(most, len(left))
 		// No twin has version 0. So no rules run, and no twins are in the answer.
@@ -269,6 +339,41 @@ func (l *Ledger) askPrivate(
 	return private, nil
 }
 
+// notePrivateSeries adds the series that take no public samples. A node without this method has none.
+func (n *node) notePrivateSeries(
+	ctx context.Context, series []twinPath, private map[twinPath]bool, patience time.Duration,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	request, byTwin := &pb.GetWriteTermsRequest{}, map[string][]twinPath{}
+	for _, p := range series {
+		byTwin[p.twin] = append(byTwin[p.twin], p)
+	}
+	series = nil
+	for twin, paths := range byTwin {
+		named := &pb.NamedSeries{TwinId: twin}
+		for _, p := range paths { // a private model covers any name
+			named.Series = append(named.Series, cmp.Or(p.legalName(seriesDepthMax), "_"))
+		}
+		series, request.Twins = append(series, paths...), append(request.Twins, named)
+	}
+	answer, err := pb.NewSegmentServiceClient(n).GetWriteTerms(ctx, request)
+	if err != nil && asError(err).unknownMethod {
+		return nil
+	}
+	var terms []*pb.SeriesWriteTerms
+	for _, twin := range answer.GetTwins() {
+		terms = append(terms, twin.Series...)
+	}
+	if len(terms) != len(series) {
+		return cmp.Or[error](err, errorf(ErrAnswerUnproven, "%s answered about other series", n))
+	}
+	for i, p := range series {
+		private[p] = terms[i].IsPrivate
+	}
+	return nil
+}
+
 // linearize waits until a node has executed all acknowledged writes.
 func (n *node) linearize(ctx context.Context, patience time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -280,33 +385,30 @@ func (n *node) linearize(ctx context.Context, patience time.Duration) error {
 	return err
 }
 
-// nullFor returns the operation that sets a path to null, or nil if no twin can have its beginning.
+// legalName returns a path without its section, or nothing if no twin can have its beginning.
 // A path that is invalid or too deep may still lie below a private one, so it is cut short.
-func nullFor(p twinPath, depthMax int) []byte {
-	section, path, _ := strings.Cut(p.path, "/")
+func (p twinPath) legalName(depthMax int) string {
+	_, path, _ := strings.Cut(p.path, "/")
 	segments := strings.Split(path, "/")
 	count := 0
 	for count < min(depthMax, len(segments)) && segmentGrammar.isLegal(segments[count]) {
 		count++
 	}
-	if count == 0 || !twinGrammar.isLegal(p.twin) {
-		return nil
-	}
-	if path = strings.Join(segments[:count], "/"); section == "telemetry" {
-		zero := &pb.Batch{Series: path, TimesUs: []int64{1}, Ints: []int64{0}}
-		record := &pb.Record{TwinId: p.twin, Batches: []*pb.Batch{zero}}
-		return Must(Marshal(&pb.Operation{Kind: &pb.Operation_Record{Record: record}}))
-	}
+	return strings.Join(segments[:count], "/")
+}
+
+// nullFor returns the operation that sets a name to null, in the twin and the section of p.
+func nullFor(p twinPath, name string) []byte {
 	null := &pb.PropertyChange_Set{Set: Must(ToValue(nil))}
-	change := &pb.PropertyChange{Path: path, Change: null}
-	if section == "desired" {
+	change := &pb.PropertyChange{Path: name, Change: null}
+	if strings.HasPrefix(p.path, "desired/") {
 		change.Section = pb.Section_SECTION_DESIRED
 	}
 	update := &pb.UpdateTwin{TwinId: p.twin, Changes: []*pb.PropertyChange{change}}
 	return Must(Marshal(&pb.Operation{Kind: &pb.Operation_UpdateTwin{UpdateTwin: update}}))
 }
 
-// publicPaths remembers for a minute which paths are not private. A property can be deleted, and turn private.
+// publicPaths remembers for a minute which properties are not private. One can be deleted, and turn private.
 type publicPaths struct{ cache[twinPath, time.Time] }
 
 func (p *publicPaths) add(paths []twinPath) {

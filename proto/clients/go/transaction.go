@@ -161,9 +161,7 @@ func newTransaction(body *pb.TransactionBody) (*Transaction, error) {
 		return nil, errorf(ErrTooLarge, "%d of %d bytes, the protocol's hard limit", size, transactionBytesMax)
 	}
 	t := &Transaction{id: sha256.Sum256(inDomain("transaction", raw)), body: raw, expiresAtUs: body.ExpiresAtUs}
-	if !bytes.HasPrefix(body.Salt, []byte(publicSalt)) { // else any node may get it
-		t.values = plainValuesOf(body.Operations)
-	}
+	t.values = plainValuesOf(body.Operations, bytes.HasPrefix(body.Salt, []byte(publicSalt)))
 	for _, operation := range body.Operations {
 		t.targets = append(t.targets, targetOf(operation))
 		switch operation.GetKind().(type) {

@@ -1,12 +1,13 @@
 """The Go and TypeScript clients neither misread a private series nor publish a sample of it."""
 
 import asyncio
+from itertools import product
 
 import pytest
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages
 from tests.support.clients.drivers import Client, ClientError, Driver
-from tests.support.nodes.lying_node import trusting
+from tests.support.nodes.lying_node import METHODS, trusting
 from tests.support.twins.every_operation import SINCE_PROTOCOL_3
 from twinledger.client import SyncLedger, Timestamp, connect
 from twinledger.client import operations as op
@@ -55,6 +56,51 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
         other.call("submit", operations=behind_a_fault)
     assert ledger.linearize() == height
     assert b"a secret" not in proxy.received
+
+
+def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str
+):
+    time_us, later, at_once = 1_735_732_800_000_000, f"{twin}-later", f"{twin}-at-once"
+    ledger.submit(op.create_twin(twin), op.set_private_model(twin, READERS))
+
+    def with_creation(name: str, model: str, value: str) -> list[str]:
+        creation = op.create_twin(name, model=model, set={"note": value})
+        return messages(creation, op.record(name, {"pulse": [(time_us, value)]}))
+
+    with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as other:
+        harmless = {"pulse": [[Timestamp(time_us), "no secret"]]}
+        other.call("record", twin=twin, samples=harmless)
+        other.call("submit", operations=with_creation(f"{twin}-open", "Open", "no secret"))
+        with fails("TWIN_NOT_FOUND", type="Rejected"):
+            other.call("submit", operations=messages(op.record(later, {"pulse": [(time_us, 1)]})))
+        ledger.submit(op.bind_series(twin, ["pulse"], READERS), op.create_twin(later, model=twin))
+        for name, public in product((twin, later), (False, True)):
+            with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
+                other.call("record", twin=name, samples=SAMPLES, public=public)
+        with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
+            other.call("submit", operations=with_creation(at_once, twin, "a secret"))
+    assert (b"no secret" in proxy.received, b"a secret" in proxy.received) == (True, False)
+
+
+def test_a_node_of_an_earlier_release_still_gets_samples(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, monkeypatch
+):
+    earlier = [each for each in METHODS if each.name != "GetWriteTerms"]
+    monkeypatch.setattr("tests.integration.clients.site.METHODS", earlier)
+    ledger.twins.create(twin)
+    with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as other:
+        other.call("record", twin=twin, samples=SAMPLES)
+
+
+def test_a_watch_ends_when_a_series_turns_private(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str
+):
+    with site.connect(driver) as watcher:
+        watcher.call("watch", prefix=twin, after=watcher.call("create", twin=twin)["cursor"])
+        ledger.twins.record(twin, {"pulse": [(1_735_732_800_000_000, 61)]}, readers=READERS)
+        with fails("PROTOCOL_UNKNOWN"):
+            watcher.call("watched", count=1)
 
 
 def test_every_operation_of_protocol_3_gets_the_same_verdict(client: Client, site: Site):

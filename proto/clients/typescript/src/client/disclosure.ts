@@ -4,7 +4,10 @@
  * A node refuses a plain value for a private path, but by then it has seen the value. The own
  * member's node may see it. Any other node gets a plain value only after a node has said that its
  * path is not private. The question is a simulation that sets the paths to null. A sample
- * counts as a value for its series' name in both sections. Any node may get what is declared public.
+ * counts as a value for its series' name in both sections.
+ *
+ * A series can turn private at any time, and no declaration makes it public. So the question about
+ * series, which is GetWriteTerms, is asked for every transaction.
  *
  * The own member's node is asked, since another could deny that a path is private. Only if that one
  * does not answer is the recipient's word taken.
@@ -17,9 +20,10 @@ import { fail, LedgerError } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
+import { SegmentService } from "../v1/segment_service_pb.js";
 import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
 import { ATTEMPT_MS, LATE_MS } from "./attempts.js";
-import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected } from "./failures.js";
+import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected, UnknownMethod } from "./failures.js";
 import { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { isPublic, overlap, type Twin } from "./records.js";
@@ -29,6 +33,8 @@ import { type OperationInput, PUBLIC_SALT, type SignedTransaction } from "./sign
 const { getHead, getReadHeight, getTransaction, simulate } = LedgerService.method;
 
 const PATHS_AT_ONCE = 128;
+const SERIES_AT_ONCE = 500;
+const SERIES_DEPTH_MAX = 16;
 /** More than the longest path takes in a question, in bytes and in work. */
 const PATH_BYTES = 1024n;
 const PATH_WORK = 300n;
@@ -38,17 +44,27 @@ export const SPARED_MS = 15_000;
 const KEPT_MS = 60_000;
 const KEPT_PATHS_MAX = 200_000;
 const PRIVATE_TWINS_MAX = 100_000;
+/** The operations that can make a series private. */
+const REBINDING = new Set<Operation["kind"]["case"]>([
+  "bindSeries",
+  "setPrivateModel",
+  "createTwin",
+  "migrateTwin",
+  "transferTwin",
+]);
 
 /** The paths, as TWIN/SECTION/PATH, to which operations send plain values. */
 export class PlainValues {
   /** Those that an earlier operation erases are left out: the author means to make them public. */
   readonly paths = new Set<string>();
+  /** The series that must not be private, as TWIN/telemetry/NAME. */
+  readonly series = new Set<string>();
   /** The paths that the transaction itself makes private. */
   readonly puts: string[] = [];
   /** The twins of which it deletes a property, which may then turn private. */
   readonly deleted: string[] = [];
 
-  constructor(operations: readonly Operation[]) {
+  constructor(operations: readonly Operation[], isDeclaredPublic = false) {
     const erased = new Set<string>();
     for (const { kind } of operations) {
       if (kind.case === "createTwin" || kind.case === "updateTwin" || kind.case === "migrateTwin") {
@@ -61,17 +77,20 @@ export class PlainValues {
       } else if (kind.case === "record") {
         for (const { series } of kind.value.batches) {
           this.#addSeries(kind.value.twinId, series);
-          // By its model's default, a series can be private before it exists.
-          this.paths.add(`${kind.value.twinId}/telemetry/${series}`);
+          this.series.add(`${kind.value.twinId}/telemetry/${series}`);
         }
       } else if (kind.case === "correctSamples" || kind.case === "recountSamples") {
         const { twinId, series, changes } = kind.value;
+        // Samples from before a series was private may be corrected in public.
+        if (!isDeclaredPublic) this.series.add(`${twinId}/telemetry/${series}`);
         if (changes.some(({ change }) => change.case === "newValue"))
           this.#addSeries(twinId, series);
       } else if (kind.case === "askApproval") {
         // No erasure frees a path for an operation that waits.
         for (const each of kind.value.operations) {
-          for (const path of new PlainValues([each]).paths) this.paths.add(path);
+          const { paths, series } = new PlainValues([each], isDeclaredPublic);
+          for (const path of paths) this.paths.add(path);
+          for (const path of series) this.series.add(path);
         }
       } else if (kind.case === "putContent") {
         this.puts.push(`${kind.value.twinId}/${kind.value.path}`);
@@ -79,6 +98,7 @@ export class PlainValues {
         erased.add(`${kind.value.twinId}/${kind.value.path}`);
       }
     }
+    if (isDeclaredPublic) this.paths.clear();
   }
 
   #addSeries(twinId: string, series: string): void {
@@ -141,12 +161,18 @@ export class Disclosure {
   ): Promise<RemoteNode> {
     if (node.isOwn) return node;
     const body = bodyOf(transaction);
-    if (PUBLIC_SALT.every((byte, index) => body.salt[index] === byte)) return node;
-    const values = new PlainValues(body.operations);
+    const isDeclared = PUBLIC_SALT.every((byte, index) => body.salt[index] === byte);
+    const values = new PlainValues(body.operations, isDeclared);
     for (const twinId of values.deleted) this.#public.delete(twinId);
     let hidden: string | undefined;
     try {
-      hidden = values.put ?? (await this.#firstPrivate(node, [...values.paths], limit));
+      hidden = values.put ?? (await this.#firstPrivate(node, values, limit));
+      hidden ??= await firstMadePrivate(
+        this.#ownNode() ?? node,
+        body.operations,
+        isDeclared,
+        limit,
+      );
     } catch (error) {
       if (hasCode(error, "NO_LEADER") && (await isOrdered(node, transaction, limit))) return node;
       throw error;
@@ -175,13 +201,14 @@ export class Disclosure {
 
   async #firstPrivate(
     node: RemoteNode,
-    paths: string[],
+    { paths, series }: PlainValues,
     limit: Limit,
   ): Promise<string | undefined> {
-    const unknown = paths.filter(
+    const unknown = [...paths].filter(
       (path) => this.seen.has(path) || !this.#publicPaths(twinOf(path))?.has(path),
     );
-    if (unknown.length === 0) return undefined;
+    const asked = [...unknown, ...series];
+    if (asked.length === 0) return undefined;
     let question = this.#next.get(node);
     if (!question) {
       const wanted = new Set<string>();
@@ -189,11 +216,11 @@ export class Disclosure {
       question = { paths: wanted, answer };
       this.#next.set(node, question);
     }
-    for (const path of unknown) question.paths.add(path);
+    for (const path of asked) question.paths.add(path);
     const timedOut = () => new LedgerError("CONNECTION_LOST", `${node.address}: no answer in time`);
     const hidden = await limit.race(question.answer, timedOut);
     for (const path of unknown) if (!hidden.has(path)) this.#remember(path);
-    return unknown.find((path) => hidden.has(path));
+    return asked.find((path) => hidden.has(path));
   }
 
   #publicPaths(twinId: string): Set<string> | undefined {
@@ -239,8 +266,8 @@ export class Disclosure {
     ];
     const most = Math.max(1, Math.floor(Math.min(PATHS_AT_ONCE, ...room.map(Number))) - 1);
     const left = [...paths].flatMap((path) => questionFor(path, Number(limits.max_path_depth)));
-    const hidden = new Set<string>();
-    await linearize(node, limit, stepMs);
+    const hidden = await privateSeries(node, paths, limit, stepMs);
+    if (left.length) await linearize(node, limit, stepMs);
     while (left[0]) {
       const asked = left.slice(0, most);
       // No twin has version 0. So no rules run, and no twins are in the answer.
@@ -259,20 +286,75 @@ export class Disclosure {
   }
 }
 
-/**
- * Returns the operation that sets a path to null; none if no twin can have its beginning. A path
- * that is invalid or too deep may still lie below a private one, so it is cut short.
- */
-function questionFor(path: string, depthMax: number): { path: string; operation: Uint8Array }[] {
-  const valid =
-    /^([A-Za-z0-9][\w.:-]{0,127})\/(reported|desired|telemetry)((?:\/[\w.-]{1,64}(?=\/|$))+)/;
-  const [, twinId, section, segments] = valid.exec(path) ?? [];
-  if (!segments) return [];
-  const name = segments.slice(1).split("/", depthMax).join("/");
-  if (section === "telemetry") {
-    const value = { twinId, batches: [{ series: name, timesUs: [1n], ints: [0n] }] };
-    return [{ path, operation: encode({ kind: { case: "record", value } }) }];
+/** Returns the series among some paths that take no public samples. */
+async function privateSeries(node: RemoteNode, paths: Set<string>, limit: Limit, stepMs: number) {
+  const left = [...paths]
+    .map((each) => legalParts(each, SERIES_DEPTH_MAX))
+    .filter((it) => it.section === "telemetry");
+  const hidden = new Set<string>();
+  while (left.length) {
+    const asked = left.splice(0, SERIES_AT_ONCE);
+    const twins: { twinId: string; series: string[] }[] = [];
+    for (const { twinId, name } of asked) {
+      if (twins.at(-1)?.twinId !== twinId) twins.push({ twinId, series: [] });
+      twins.at(-1)?.series.push(name || "_"); // a private model covers any name
+    }
+    const answer = await node
+      .call(SegmentService.method.getWriteTerms, { twins }, limit.atMost(stepMs))
+      .catch((error) => (error instanceof UnknownMethod ? undefined : Promise.reject(error)));
+    if (!answer) break; // its release has no private series
+    const terms = answer.twins.flatMap((each) => each.series);
+    if (terms.length !== asked.length)
+      fail("ANSWER_UNPROVEN", `${node.address} answered about other series`);
+    for (const [index, { path }] of asked.entries()) if (terms[index]?.isPrivate) hidden.add(path);
   }
+  return hidden;
+}
+
+/**
+ * Names the samples that their own transaction makes private, if any. It simulates the operations
+ * that could, without their values, and a zero for each batch.
+ */
+async function firstMadePrivate(
+  node: RemoteNode,
+  original: readonly Operation[],
+  isDeclared: boolean,
+  limit: Limit,
+): Promise<string | undefined> {
+  const kept: Operation["kind"][] = [];
+  for (const { kind } of original) {
+    if (kind.case === "record" ? kept.length : REBINDING.has(kind.case)) kept.push(kind);
+  }
+  if (!kept.some((kind) => kind.case === "record")) return undefined;
+  const operations = kept.map((kind) => {
+    if (kind.case !== "record")
+      return encode({ kind: { ...kind, value: { ...kind.value, changes: [] } } as typeof kind });
+    const batches = kind.value.batches.map(({ series }) => ({ series, timesUs: [1n], ints: [0n] }));
+    return encode({ kind: { case: "record", value: { twinId: kind.value.twinId, batches } } });
+  });
+  const receipt = await node.call(simulate, { operations, isPublic: isDeclared }, limit).then(
+    (answer) => answer.receipt,
+    // It may write what it may not simulate.
+    (error) => (hasCode(error, "ACCESS_DENIED") ? undefined : Promise.reject(error)),
+  );
+  if (receipt?.code !== "PROPERTY_IS_PRIVATE" && receipt?.code !== "SERIES_IS_PRIVATE")
+    return undefined;
+  const failed = kept[receipt.failedOperation ?? 0];
+  return failed?.case === "record" ? `${failed.value.twinId}/telemetry` : "telemetry";
+}
+
+/** Splits a path. One that is invalid or too deep may lie below a private one, so it is cut short. */
+function legalParts(path: string, depthMax: number) {
+  const valid =
+    /^([A-Za-z0-9][\w.:-]{0,127})\/(reported|desired|telemetry)((?:\/[\w.-]{1,64}(?=\/|$))*)/;
+  const [, twinId = "", section, segments = ""] = valid.exec(path) ?? [];
+  return { path, twinId, section, name: segments.slice(1).split("/", depthMax).join("/") };
+}
+
+/** Returns the operation that sets a property to null; none if no twin can have its beginning. */
+function questionFor(path: string, depthMax: number): { path: string; operation: Uint8Array }[] {
+  const { twinId, section, name } = legalParts(path, depthMax);
+  if (!name || section === "telemetry") return [];
   const change = {
     path: name,
     section: section === "desired" ? Section.DESIRED : Section.REPORTED,

@@ -78,6 +78,9 @@ export class NotSigned extends NotAccepted {
   override messagesRead = 0;
 }
 
+/** The node is of an earlier release. */
+export class UnknownMethod extends LedgerError {}
+
 export class Unconfirmed extends LedgerError {}
 
 /** The transaction has no effect and never will. It is safe to sign its operations again. */
@@ -188,6 +191,7 @@ export function fromRpc(status: StatusObject, address: string, isConnected: bool
   const text = fromNode(`${address}: ${details.replace(/\.? Resolution note:.*/s, "")}`);
   if (!isConnected && NEVER_SENT.test(details)) return new NotReached(text);
   if (CONNECTION_STATUSES.includes(status.code)) return new LedgerError("CONNECTION_LOST", text);
+  if (status.code === Status.UNIMPLEMENTED) return new UnknownMethod("BAD_REQUEST", text);
   if (status.code !== Status.RESOURCE_EXHAUSTED) return new LedgerError("BAD_REQUEST", text);
   return new LedgerError(text.includes("larger than max") ? "TOO_LARGE" : "OVERLOADED", text);
 }
