@@ -1107,7 +1107,7 @@ def within(nodes, keys):
 
 
 def read_excerpt(root, items):
-    excerpt, stack = SimpleNamespace(figures={}, leaves={}, cuts=[]), []
+    excerpt, stack = SimpleNamespace(root=root, figures={}, leaves={}, cuts=[]), []
     for item in items:
         key, summary = item[1:9], item[9:]
         if item == b"\x00":
@@ -1256,6 +1256,7 @@ def check_series(claim, head):
 def series_of(claim):
     """Returns what the claim of a private series shows. Its `gaps` are only their kinds."""
     it = SimpleNamespace(**claim, gaps=set(), words=set(), parts={}, leaves={}, summed={})
+    it.authors, it.unproven_rights = set(), set()
     it.name, it.bindings, it.values = series_state(it.state)
     must(0 <= it.from_us < it.to_us < span_of("9999-12-31T23")[0] * HOUR_US)
     must(it.from_us % HOUR_US == it.to_us % HOUR_US == 0)
@@ -1409,6 +1410,9 @@ def add_segment(it, day, segment):
         else:
             sealed = of_group(it.leaves, it, day, key).setdefault(key, [[], [], [], []])
             merge_into(sealed, leaf, number, proof["details"])
+            it.authors.update(authors := read_details(proof["details"])[0])
+            if all(key >> 5 != end >> 5 for end in struct.unpack_from(">QQ", excerpt.root)):
+                it.unproven_rights.update(authors)
     must(not refused)
 
 
@@ -1430,10 +1434,16 @@ def series_in(claim):
 
 
 def words_of(it):
-    yield f"private series {it.name} from {it.from_us} to {it.to_us}"
+    height = int.from_bytes(it.state["block"]["header"][1:9])
+    yield f"private series {it.name} from {it.from_us} to {it.to_us} after block {height}"
+    yield from (
+        f"IF {each} had the right (the maker's word)" for each in sorted(it.unproven_rights)
+    )
     yield from (f"GAP: {kind}" for kind in sorted(it.gaps))
     yield "count {0}, min {2}, max {3}, sum {4}, corrected {5}".format(*it.figures)
     yield from (f"sealed on the word of {each}" for each in sorted(it.words))
+    if it.authors:
+        yield f"the values of {' and '.join(sorted(it.authors))} fit the model on the maker's word"
 
 
 def check_false_seal(claim, head):

@@ -35,6 +35,7 @@ from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import opened_files, story
+from tests.unit.proofs.erasure_files import erasure_files
 from twinledger.client import operations
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US
@@ -468,4 +469,11 @@ def test_a_private_series_with_a_gap_is_proven_only_in_part(shared: HtmlVerifier
     assert shared.check(private["erased and expired"]) == "PROVEN IN PART"
     assert "WITH GAPS" in shared.texts("#chart")[0]
     assert shared.check(private["samples"]) == "PROVEN"
-    assert shared.check(replace(RECEIPT, raw=b"twinledger-erasure/v1\n")) == "Not checked"
+
+
+def test_an_erasure_file_says_who_destroyed_what_and_who_keeps_a_part(shared: HtmlVerifier):
+    confirmed, *_, unconfirmed = (each for each, _ in erasure_files())
+    assert shared.check(confirmed) == "PROVEN"
+    assert "STILL HELD: utility may keep data of telemetry/flow." in shared.texts("#result")[0]
+    assert shared.check(unconfirmed) == "NOT PROVEN"
+    assert "it lacks the word of utility" in shared.texts("#result")[0]

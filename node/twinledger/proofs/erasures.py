@@ -50,7 +50,7 @@ Signed = dict[tuple[str, str], HolderStatement]
 
 
 class Duty(NamedTuple):
-    """What one member must have destroyed of one path, in one collection if it is a series.
+    """One member's duty to destroy data of one path, in one collection if it is a series.
 
     Attributes:
         path: That of content, or ``telemetry/SERIES``.

@@ -24,13 +24,14 @@ from tests.support.proofs.files import (
     released_chains,
 )
 from tests.support.proofs.forgeries import forged
-from tests.support.proofs.holder import tampered
+from tests.support.proofs.holder import Holder, tampered
 from tests.support.proofs.machine import machine_files, unsound_cases
 from tests.support.proofs.repairs import repair_files
 from tests.support.proofs.stories import opened_files, random_floats, story, traffic
 from tests.support.twins import build
 from tests.support.twins.bad_operations import BAD
 from tests.support.twins.every_operation import EVERY_KIND
+from tests.unit.proofs.erasure_files import erasure_files
 from twinledger.cli.verify import _json_text
 from twinledger.client.operations import register_model
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -79,6 +80,25 @@ def test_private_series_read_alike_also_when_they_are_tampered_with(verifiers: V
     assert verifiers.agreed(files) == Counter(verdicts)
     changed = (each for file in files[: verdicts.count("PROVEN")] for each in tampered(file))
     assert verifiers.agreed(islice(changed, 0, None, by_length(40, 1)))["PROOF_STATE"] > 20
+
+
+def test_a_gap_with_an_open_end_reads_alike(verifiers: Verifiers):
+    it = Holder()
+    it.bind("flow")
+    claim = it.claim("totals", (0, 24))
+    private = tuple(each for each in claim.state.values if not each.key.startswith(b"totals/"))
+    claim = replace(claim, state=replace(claim.state, values=private))
+    ends = [{"from_us": 0}, {"to_us": 253_402_214_400_000_000}]
+    files = [it.file("open", replace(claim, **each)) for each in (*ends, ends[0] | ends[1])]
+    assert verifiers.agreed(files) == {"PROVEN": 3}
+
+
+def test_erasure_files_read_alike_and_need_the_word_of_every_holder(
+    verifiers: Verifiers, monkeypatch
+):
+    monkeypatch.delenv("TWINLEDGER_DEVNET", raising=False)  # the next step would name it
+    for file, verdict in erasure_files():
+        assert verifiers.agreed([file]) == {verdict: 1}, file.name
 
 
 def test_cases_read_alike(verifiers: Verifiers):

@@ -64,6 +64,10 @@ def _lacking(it: Holder) -> Iterator[tuple[str, object]]:
         it.do(put_rule("pump", THEM, Permission.WRITE, path=f"telemetry/{name}"))
     it.send(2, *[it.leaf(54, 6.0, series=name) for name in ("aside", "flow", "secret")], by=MAKER)
     yield "missing and refused", it.claim("totals", (48, 72))
+    claim = it.claim("totals", (54, 55))
+    [day] = claim.days
+    unrefused = replace(day, segments=tuple(replace(each, refused=()) for each in day.segments))
+    yield "counted without a right", replace(claim, days=(unrefused,))
     it.make_seal(2)
     yield "omitted by a seal", it.claim("totals", (48, 72))
 

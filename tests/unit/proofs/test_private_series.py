@@ -23,11 +23,14 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.roles import Role
+from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.proofs.verify import verify
 from twinledger.proofs.visibility import BlockContent
+from twinledger.proofs.wording.phrases import moment
 from twinledger.queries.updates import updates_of
 from twinledger.segments import tree
 from twinledger.segments.leaves import Leaf
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 NOW = [1.5, 2.5, 3.5, 4, "off", {"a": [None]}, 0.1, 0.2, 0.3, 8.0, 5.0, 5.25, 6.0, -1.0, 9.0]
 
@@ -55,6 +58,8 @@ def assert_reference_agrees(file: ProofFile) -> None:
         theirs, it = REFERENCE.series_of(REFERENCE.read_bundle(file.raw)["claim"]), ours.totals
         assert theirs.figures == [it.count, it.numbers, it.min, it.max, it.sum, it.corrections]
         assert theirs.gaps == {each.kind for each in ours.gaps}, file.name
+        assert sorted(theirs.unproven_rights) == [*ours.unproven_rights]
+        assert sorted(theirs.authors) == [*ours.authors]
         assert theirs.words == {" and ".join(each.vouchers) for each in ours.seals}
 
 
@@ -122,6 +127,34 @@ def test_every_gap_is_named_with_whose_word_it_is():
         ("expired", 0, "", False),
         ("expired", 24, "", True),
     ]
+
+
+def test_a_right_that_the_ledger_did_not_check_is_a_condition_of_the_verdict():
+    it, author = proven(name := "counted without a right"), ["maker/admin"]
+    assert it.as_json()["makers_word"] == {"rights": author, "model": author}
+    for words in (it.overview[0], REFERENCE.about(valid()[name].raw)):
+        assert "IF maker/admin had the right" in words
+    for name in ("samples", "a case"):
+        assert proven(name).as_json()["makers_word"] == {"rights": [], "model": ["utility/admin"]}
+        assert "maker says that it fits the twin's model" in " ".join(proven(name).overview)
+    assert proven("a sealed day").as_json()["makers_word"] == {"rights": [], "model": []}
+
+
+def test_the_right_to_correct_is_a_condition_too():
+    it, note = two_days(), [at(1), 1.5, [], "a slip"]
+    it.send(0, *[Leaf(it.slot(name) | 1, notes=[note]) for name in ("aside", "flow", "secret")])
+    claim = it.claim("totals", (0, 24))
+    assert it.proven(claim).claim.series.unproven_rights == ("utility/admin",)
+    assert_reference_agrees(it.file("", claim))
+
+
+def test_a_gap_names_no_date_for_an_open_end():
+    for period, words in {
+        (0, CALENDAR_END_US): "of any date",
+        (0, at(0)): f"dated before {moment(at(0))}",
+        (at(0), CALENDAR_END_US - 24 * HOUR_US): f"dated from {moment(at(0))} on",
+    }.items():
+        assert str(Gap(GapKind.EXPIRED, *period)) == f"Any samples {words} have expired."
 
 
 def test_a_member_that_lost_the_series_no_longer_vouches_and_a_successor_corrects():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
+from functools import cache
 from itertools import groupby
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -110,7 +111,7 @@ class SeriesDraft:
         self._chain, self.source, self._newest = builder.chain, source, newest
         self._height, (self._twin_id, series) = builder.certified(height), name
         self._values: dict[bytes, ValueProof] = {}
-        self._judges: dict[str, Judge] = {}
+        self._judge_of = cache(Judge)
         self.bytes_max = MAX_BYTES
         self._size = self._files = 0
         self._name, key = f"{series} of {self._twin_id}", bindings.private_leaf_key(series)
@@ -230,7 +231,7 @@ class SeriesDraft:
         """Returns a segment with its refusals, and the keys of the leaves that count."""
         proof, (day, collection, _) = self.segment(scope, entry, keys), scope
         excerpt = tree.Excerpt(entry.root, proof.excerpt)
-        judge = self._judges.setdefault(collection, Judge(collection))
+        judge = self._judge_of(collection)
         counted, omitted = judge.leaves(self._newest, day, entry, excerpt.leaves.values())
         refused = [RefusedLeaf(it.first_key, it.code) for it in omitted if it.code in MAKERS_CODES]
         if excerpt.hiding(keys) and self.source.is_original(collection, day, entry):

@@ -41,7 +41,7 @@ from twinledger.proofs.claims import (
     StateClaim,
     ValueProof,
 )
-from twinledger.proofs.series.result import ProvenSeries
+from twinledger.proofs.series.result import ProvenSeries, makers_word
 from twinledger.proofs.wording.case import case_limits, case_statements
 from twinledger.proofs.wording.disclosure import disclosure
 from twinledger.proofs.wording.summaries import models_in
@@ -95,6 +95,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         if private:
             facts["private_series"] = [each.to_json() for each in private]
             facts["complete"] = all(each.is_complete for each in private)
+            facts["makers_word"] = makers_word(private)
         facts["discloses"] = list(disclosure(claim, facts, [it.applied for it in happenings]))
     headers = (*state_headers, *block_headers, *[each.header for each in private])
     newest = max(headers, key=lambda each: each.height)

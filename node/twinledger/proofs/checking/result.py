@@ -179,8 +179,10 @@ class Proven:
     def as_json(self) -> dict[str, Any]:
         """Returns the result as a JSON object. With a gap, `proven` is false."""
         head, summary = self.certificate.checkpoint, self.summary
+        word = self.claim.facts.get("makers_word")
         return {
             "proven": self.is_complete,
+            **({"makers_word": word} if word else {}),
             "overview": list(overviews.overview(summary, self.disclosed, self.claim.facts)),
             "summary": list(summary),
             "kind": self.kind,

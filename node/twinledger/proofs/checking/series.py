@@ -26,7 +26,7 @@ from twinledger.proofs.series.excerpts import DayContent, require
 from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.proofs.series.result import ProvenSample, ProvenSeries
 from twinledger.proofs.series.scope import Scope, Span, day_scopes
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording import phrases
 from twinledger.segments.leaves import Figures, Leaf
 from twinledger.segments.merging import corrected
 from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key, twin_number_key
@@ -88,7 +88,7 @@ def check_series(claim: SeriesClaim, head: Checkpoint) -> CheckedClaim:
 
 def _statements(series: ProvenSeries) -> tuple[str, ...]:
     """Returns what is proven, in a technical sentence."""
-    gaps = plural(len(series.gaps), "gap") if series.gaps else "no gap"
+    gaps = phrases.plural(len(series.gaps), "gap") if series.gaps else "no gap"
     after = f"After the block of height {series.header.height}"
     return (f"{after} the series had these seals and segments, whose excerpts leave {gaps}.",)
 
@@ -98,8 +98,9 @@ def series_limits(series: ProvenSeries) -> tuple[str, ...]:
     conditional = {
         "The figures of the whole period: this file has gaps.": series.gaps,
         "That a seal holds what was sent: that is the word of those who vouch.": series.seals,
-        "That the authors of unsealed data had the right to send it, and that it fits the twin's"
-        " model: that is the word of the proof's maker.": series.authors or series.corrections,
+        f"That {phrases.names(series.unproven_rights)} had the right to send unsealed data: that is"
+        " the word of the proof's maker.": series.unproven_rights,
+        "That unsealed values fit the twin's model: the ledger never saw them.": series.authors,
         LIMITS[0]: series.seals or series.public,
     }
     return (*[text for text, holds in conditional.items() if holds], TRUTH_NOT_PROVEN, *LIMITS[1:])
@@ -138,7 +139,6 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
             for group in _groups(spans):
                 tally.add(content, group)
         totals, hours = tally.totals()
-    authors = {name for day in contents for it in day.origins.values() for name in it.authors}
     lacking = merged(gaps + [each for day in contents for each in day.gaps])
     return ProvenSeries(
         header=records.header,
@@ -149,7 +149,8 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
         hours=hours,
         samples=tuple([it for _, hour in sorted(tally.samples.items()) for it in hour]),
         corrections=tuple(tally.corrections),
-        authors=tuple(sorted(authors)),
+        authors=tuple(sorted({name for day in contents for name in day.authors})),
+        unproven_rights=tuple(sorted({name for day in contents for name in day.unproven_rights})),
         seals=tuple([each for day in contents for each in day.seals]),
         gaps=lacking,
         public=sum(each.count for each in public),

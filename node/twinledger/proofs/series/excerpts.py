@@ -1,4 +1,4 @@
-"""Checks what a claim shows of a day: the chain of its links, its seal and its later segments."""
+"""Checks one day of a claim: the chain of its links, its seal and its later segments."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ from twinledger.twins.private.keys import (
     MISSING_KEY,
     OMITTED_PART,
     PART_MASK,
+    key_range,
     slot_of,
 )
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX, Origin
@@ -114,8 +115,8 @@ class DayContent:
     Attributes:
         leaves: The leaves with bodies, in a seal's form, by key and then in the order of segments.
         figures: The figures of the sealed hours and days that come without samples, by key.
-        origins: The origins of the unsealed samples, by key and segment.
-        seals: As in `ProvenSeries`; so are `gaps` and `disclosed`.
+        origins: The origins of the unsealed leaves, by key and segment.
+        seals: As in `ProvenSeries`; so are `authors`, `unproven_rights`, `gaps` and `disclosed`.
     """
 
     def __init__(self, scope: Scope, day: int) -> None:
@@ -123,6 +124,7 @@ class DayContent:
         self.leaves = defaultdict[int, list[Leaf]](list)
         self.figures: dict[int, Figures] = {}
         self.origins: dict[tuple[int, int], Origin] = {}
+        self.authors, self.unproven_rights = set[str](), set[str]()
         self.seals: list[SealWord] = []
         self.gaps: list[Gap] = []
         self.disclosed = 0
@@ -194,8 +196,11 @@ class DayContent:
                 self._lack(GapKind.REFUSED, [key], author, refused.pop(key))
             else:
                 self.leaves[key].append(as_sealed(leaf, entry))
-                if leaf.values:
-                    self.origins[key, entry.number] = entry.origin
+                self.origins[key, entry.number] = entry.origin
+                self.authors.update(entry.origin.authors)
+                # The ledger has checked the authors' right only for the two keys of the root.
+                if slot_of(key) not in map(slot_of, key_range(entry.root)):
+                    self.unproven_rights.update(entry.origin.authors)
         require(not refused, "a refusal fits no leaf")
 
     def _lack(self, kind: GapKind, keys: list[int], author: str = "", code: str = "") -> None:

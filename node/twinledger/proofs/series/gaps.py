@@ -38,6 +38,8 @@ class GapKind(StrEnum):
 
 DOUBTS: Final = (GapKind.MISSING, GapKind.REFUSED, GapKind.DISPUTED, GapKind.UNCONFIRMED)
 """The kinds that come from a fault, and not from the terms of a series."""
+_OPEN_END_US: Final = 253_370_764_800_000_000
+"""The beginning of the year 9999. A period without an end stops somewhere in that year."""
 _SENTENCES: Final = {
     GapKind.PRIVATE: "Any samples {when} that are for other readers are left out",
     GapKind.ERASED: "Samples {when} were erased, if there were any",
@@ -81,12 +83,12 @@ class Gap:
 
     @property
     def sentence(self) -> str:
-        """What is lacking, in plain words."""
+        """The gap in plain words."""
         text = _SENTENCES[self.kind]
         if self.kind is GapKind.MISSING and self.code == Code.MISSING_EXTRA.value:
             text = "Any samples {when} are left out: " + NEEDS_EXTRA
         text = text.format(
-            when=f"dated from {moment(self.from_us)} until before {moment(self.to_us)}",
+            when=_dated(self.from_us, self.to_us),
             sent=f" that {name(self.author)} sent" if self.author else "",
             author=name(self.author),
             code=name(self.code),
@@ -123,6 +125,13 @@ def only_by_period(twin_id: str, series: str) -> LedgerError:
     """Returns the refusal to prove a series' public part, which would pass for all of it."""
     detail = f"{series} of {twin_id} is proven only for a period of whole hours, by a reader"
     return LedgerError(Code.SERIES_IS_PRIVATE, detail)
+
+
+def _dated(from_us: int, to_us: int) -> str:
+    if to_us >= _OPEN_END_US:
+        return f"dated from {moment(from_us)} on" if from_us > 0 else "of any date"
+    start = f"from {moment(from_us)} until " if from_us > 0 else ""
+    return f"dated {start}before {moment(to_us)}"
 
 
 def _cause(gap: Gap) -> tuple[str, str, str, bool]:

@@ -1,4 +1,4 @@
-"""What a verified proof shows of a private series."""
+"""The result of verifying a proof of a private series."""
 
 from __future__ import annotations
 
@@ -67,7 +67,9 @@ class ProvenSeries:
             ``samples`` they have digests.
         samples: With ``samples``, the private ones: hour by hour, in the order of recording.
         corrections: The corrections of private samples that had an effect. Their version is 0.
-        authors: Who sent the samples that are not sealed, ascending.
+        authors: Who sent the samples and corrections that are not sealed, ascending. That their
+            values fit the twin's model is the word of the proof's maker.
+        unproven_rights: Those of them whose right to send these is the maker's word too.
         seals: The seals on which it rests.
         gaps: All that it lacks.
         public: How many of the counted samples were recorded in public.
@@ -84,6 +86,7 @@ class ProvenSeries:
     samples: tuple[ProvenSample, ...]
     corrections: tuple[Correction, ...]
     authors: tuple[str, ...]
+    unproven_rights: tuple[str, ...]
     seals: tuple[SealWord, ...]
     gaps: tuple[Gap, ...]
     public: int
@@ -119,7 +122,16 @@ class ProvenSeries:
             "time_us": self.header.time_us,
             "detail": self.detail,
             "authors": list(self.authors),
+            "makers_word": makers_word([self]),
             "seals": to_json(self.seals),
             "public": self.public,
             "disclosed": self.disclosed,
         }
+
+
+def makers_word(series: list[ProvenSeries]) -> dict[str, list[str]]:
+    """Returns the authors whose rights, and whose values' fit to the model, are not proven."""
+    return {
+        "rights": sorted({name for each in series for name in each.unproven_rights}),
+        "model": sorted({name for each in series for name in each.authors}),
+    }

@@ -35,7 +35,7 @@ class Span(NamedTuple):
     def keys(self, day: int, hours: int = ALL_HOURS) -> list[int]:
         """Returns the keys of its hours of a day, or of some of them."""
         hours &= self.hours(day)
-        return [self.slot | hour for hour in range(HOURS) if hours >> hour & 1]
+        return [self.slot | hour for hour in range(hours.bit_length()) if hours >> hour & 1]
 
 
 class DayScope(NamedTuple):

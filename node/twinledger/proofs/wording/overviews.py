@@ -63,6 +63,7 @@ _WARNINGS: Final = (
     _Warning("a record of the PRIVATE series ", "a PRIVATE series"),
     _Warning("^GAP: ", "a GAP"),
     _Warning("sealed days? are the word of ", "whose word a seal is"),
+    _Warning("^The data that is not sealed ", "the word of the proof's maker"),
     _Warning("was retired and (replaced by|belonged to) ", "a retired twin"),
     _Warning("^This file does not show ", "models left out"),
     _Warning("CORRECTED or withdrawn|(corrected|withdrew) the sample ", "CORRECTED samples", False),

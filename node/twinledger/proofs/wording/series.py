@@ -37,8 +37,12 @@ def main_sentence(facts: dict[str, Any]) -> str:
     when = f"{moment(facts['time_us'])} (block {facts['height']})"
     if facts["complete"]:
         phrase = totals_wording.figures_phrase(totals := facts["totals"])
+        conditions = []
         if any(len(each["vouchers"]) <= 1 for each in facts["seals"]):
-            when += ", by the word of ONE company,"
+            conditions.append("by the word of ONE company")
+        if authors := facts["makers_word"]["rights"]:
+            conditions.append(f"IF {_some(authors)} had the right to change this series")
+        when += f", {' and '.join(conditions)}," if conditions else ""
         return f"On {when} the ledger had recorded {phrase}. {totals_wording.corrected(totals)}"
     totals, gaps = facts["partial_totals"], plural(len(facts["gaps"]), "gap")
     is_disputed = any(each["kind"] == "disputed" for each in facts["gaps"])
@@ -59,11 +63,19 @@ def source_sentences(facts: dict[str, Any]) -> Iterator[str]:
         who = (names(vouchers) or "NOBODY") + (" ALONE" if len(vouchers) == 1 else "")
         yield f"The figures of {plural(len(sealed), 'sealed day')} are the word of {who}."
     if facts["authors"]:
-        authors = some([name(each) for each in facts["authors"]])
-        yield f"The samples that are not sealed were sent by {authors}."
+        authors = facts["makers_word"]["rights"]
+        right = f"that {_some(authors)} had the right to send it, and " if authors else ""
+        yield (
+            f"The data that is not sealed was sent by {_some(facts['authors'])}. Only the proof's"
+            f" maker says {right}that it fits the twin's model, if there is one."
+        )
     if facts["public"]:
         public = plural(facts["public"], "sample")
         yield f"The figures include {public} from before the series was private."
+
+
+def _some(authors: list[str]) -> str:
+    return some([name(each) for each in authors])
 
 
 def entries_phrase(count: int) -> str:

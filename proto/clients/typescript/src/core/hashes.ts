@@ -20,7 +20,7 @@ export type Domain =
   | "sample"
   | "transaction"
   | `segment-${"chain" | "details" | "leaf"}`
-  | `sign-${"endorsement" | "group" | "join" | "key" | "recovery" | "statement" | "transaction"}`
+  | `sign-${"endorsement" | "group" | "holding" | "join" | "key" | "recovery" | "statement" | "transaction"}`
   | `state-${"leaf" | "node" | "path" | "value"}`
   | `twin-${"path" | "salt" | "value"}`;
 

@@ -114,6 +114,9 @@ function display(verdict: Verdict, request: Request): void {
   // The style sheet prints it on each sheet. A legible text in JSON is a CSS string too.
   document.documentElement.style.setProperty("--title", JSON.stringify(document.title));
   signedBy.textContent = report?.signedBy ?? "";
+  byId("source-of-claim", HTMLElement).textContent = report?.isErasure
+    ? "the companies stated"
+    : "the ledger recorded";
   byId("rejection", HTMLElement).hidden = !report?.hasRejection;
   fileName.textContent = legibleQuote(shortened(request.proof.name, FILE_NAME_MAX));
   scrollTo(0, 0);

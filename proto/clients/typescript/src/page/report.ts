@@ -34,6 +34,8 @@ export interface Report extends Omit<Description, "text">, OverTime {
   readonly subject: string;
   /** Whether it shows a request that the ledger rejected. */
   readonly hasRejection: boolean;
+  /** Whether it has confirmations of an erasure, which are signed outside the ledger. */
+  readonly isErasure: boolean;
   /** The SHA-256 of each file that the verdict rests on, by its role. */
   readonly hashes: readonly (readonly [role: string, sha256: string])[];
 }

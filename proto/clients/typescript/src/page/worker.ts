@@ -1,6 +1,6 @@
 /** Verifies one request away from the page, which ends this worker to cancel it. */
 
-import { startsWith, toHex } from "../core/bytes.js";
+import { toHex } from "../core/bytes.js";
 import { type Code, LedgerError } from "../core/errors.js";
 import { hash } from "../core/hashes.js";
 import { MAX_BYTES } from "../verify/bundle.js";
@@ -8,6 +8,7 @@ import { verifyFile } from "../verify/files.js";
 import { describe, describeFailure } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
 import { isRejection } from "../wording/overviews.js";
+import { name } from "../wording/phrases.js";
 import { courseOf } from "./course.js";
 import { type Request, signedBy, subjectOf, type Verdict } from "./report.js";
 
@@ -26,6 +27,7 @@ const ADVICE: Partial<Record<Code, string>> = {
   PROOF_TRUNCATED:
     "Keep the proof and the recovery file: together they are evidence against those who signed" +
     " the recovery.",
+  ERASURE_UNCONFIRMED: "Ask the sender for a new file, made after every company has confirmed.",
   NO_FILE_PROVEN: "Remove the attached file under More files, or ask for the proof of that file.",
   FILE_DIFFERS: "Do not rely on the attached file: it was altered, or is another version.",
 };
@@ -41,11 +43,6 @@ async function judge(request: Request): Promise<Verdict> {
     return { kind: "unchecked", reason };
   }
   const proof = await read(request.proof);
-  if (startsWith(proof, "twinledger-erasure/")) {
-    const reason =
-      "This file is about an erasure. Only the command twinledger verify checks those.";
-    return { kind: "unchecked", reason };
-  }
   const trustedHead = request.trustedHead && (await read(request.trustedHead));
   const recovery = request.recovery && (await read(request.recovery));
   const file = attached && { name: attached.name, bytes: await read(attached, attached.size) };
@@ -66,7 +63,8 @@ async function judge(request: Request): Promise<Verdict> {
       ...description,
       ...course,
       signedBy: signedBy(proven),
-      subject: subjectOf(proven),
+      subject: verified.kind === "erasure" ? name(verified.id) : subjectOf(proven),
+      isErasure: verified.kind === "erasure",
       hasRejection: description.summary.some(isRejection),
       chainId: toHex(proven.chainId),
       hashes,

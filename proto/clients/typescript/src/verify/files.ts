@@ -1,4 +1,4 @@
-/** The entrance for any proof file: a bundle, or a trace or an approval, which are lists of bundles. */
+/** The entrance for any proof file: a bundle, or a trace, approval or erasure made of bundles. */
 
 import { equal, fromHex, isBytes, startsWith } from "../core/bytes.js";
 import { decode } from "../core/canonical.js";
@@ -8,6 +8,7 @@ import { checkApproval } from "./approvals.js";
 import { decodeBundle, MAX_BYTES, VALUES_MAX } from "./bundle.js";
 import { checkNotTruncated, parseRecovery } from "./chain/recovery.js";
 import { checkFile } from "./claims/openings.js";
+import { checkErasure, decodeErasure, ERASURE } from "./erasures.js";
 import { asSigned, asWritten } from "./mailed.js";
 import type { Proven, VerifiedFile, VerifiedTrace } from "./result.js";
 import { checkHeadNotTruncated, trustedHead, verify, verifyRecovery } from "./verify.js";
@@ -47,7 +48,10 @@ export function verifyFile(proof: Uint8Array, options: VerifyOptions = {}): Veri
   let result: VerifiedFile;
   if (startsWith(raw, TRACE)) result = checkTrace(verifyEach(decodeTrace(raw)));
   else if (startsWith(raw, APPROVAL)) result = checkApproval(verifyEach(decodeApproval(raw)));
-  else {
+  else if (startsWith(raw, ERASURE)) {
+    const { bundles, signed } = decodeErasure(raw);
+    result = checkErasure(verifyEach(bundles), signed);
+  } else {
     if (recovery && chainId && !trusted) checkHeadNotTruncated(raw, recovery, chainId);
     result = { kind: "bundle", proven: verify(raw, chainId, trusted) };
   }
@@ -101,6 +105,7 @@ function readChainId(given: Uint8Array | string | undefined): Uint8Array | undef
 
 function decodeFile(raw: Uint8Array): object {
   if (startsWith(raw, APPROVAL)) return decodeApproval(raw);
+  if (startsWith(raw, ERASURE)) return decodeErasure(raw);
   return startsWith(raw, TRACE) ? decodeTrace(raw) : decodeBundle(raw);
 }
 

@@ -14,7 +14,7 @@ import type { Limits } from "./chain/consortium.js";
 import type { CheckedFalseSeal, CheckedSeries } from "./series/result.js";
 
 /** The result for any proof file. `proven` is that of its first bundle. */
-export type VerifiedFile = VerifiedBundle | VerifiedTrace | VerifiedApproval;
+export type VerifiedFile = VerifiedBundle | VerifiedTrace | VerifiedApproval | VerifiedErasure;
 
 export interface VerifiedBundle {
   readonly kind: "bundle";
@@ -38,6 +38,33 @@ export interface VerifiedApproval {
   readonly transactions: readonly Proven<CheckedTransaction>[];
   /** The approvers who counted; null unless it was executed and the receipt shows by whom. */
   readonly executedBy: readonly string[] | null;
+}
+
+/** One twin's records of who must destroy what, and a confirmation of every duty that is due. */
+export interface VerifiedErasure {
+  readonly kind: "erasure";
+  readonly proven: Proven<CheckedParts>;
+  /** The twin. */
+  readonly id: string;
+  readonly duties: readonly Duty[];
+  /** With the holder's clock, and the number of mirrors that its statement covers. */
+  readonly confirmed: readonly (Duty & { readonly timeUs: bigint; readonly mirrors: bigint })[];
+}
+
+/** One member's duty to destroy data of one path, in one collection if it is a series. */
+export interface Duty {
+  readonly path: string;
+  readonly member: string;
+  /** Empty for content. */
+  readonly collection: string;
+  /** The height of its newest loss; for content, the twin's version. 0 if it lost nothing. */
+  readonly asked: bigint;
+  /** The first day that has not expired; 0 if nothing of its own can expire. */
+  readonly firstDay: bigint;
+  /** Whether it may still hold a part. */
+  readonly holds: boolean;
+  /** Whether every member was a reader, even one that has left and has no duty. */
+  readonly isOfAll: boolean;
 }
 
 /** The result of verifying a bundle, valid for anyone who trusts its anchor. */
@@ -204,6 +231,8 @@ export interface MemberNode {
   readonly clientAddress: string;
   readonly voter: boolean;
   readonly witnessKey: Uint8Array;
+  /** The witness key before this one, unless it was convicted. */
+  readonly previousKey?: Uint8Array;
   readonly logKey: Uint8Array;
   readonly certificates: readonly { readonly der: Uint8Array; readonly validUntilUs: bigint }[];
   readonly cosigns: boolean;

@@ -66,6 +66,10 @@ const FAILURES: Partial<Record<Code, readonly string[]>> = {
       " without it.",
   ],
   TRACE_INCOMPLETE: ["The list is not complete: the file itself shows that one is missing."],
+  ERASURE_UNCONFIRMED: [
+    "This file does not show that every holder destroyed the data.",
+    NO_VERDICT,
+  ],
   SAMPLES_DIFFER: ["The proof is valid, but the file of samples does not agree with it."],
   NO_HOURLY_TOTALS: ["The proof is valid, but it cannot vouch for a file of samples."],
   FILE_DIFFERS: ["The proof is valid, but the file is not the one that it describes."],
@@ -79,7 +83,7 @@ const FAILURES: Partial<Record<Code, readonly string[]>> = {
  */
 export function describe(file: VerifiedFile): Description {
   const summary = Array.from(summarySentences(file), legible);
-  const overview = overviewOf(summary, file.proven.claim);
+  const overview = file.kind === "erasure" ? summary : overviewOf(summary, file.proven.claim);
   const signatures = signaturesOf(file.proven);
   const quorumSentence = quorumOf(file.proven);
   const notProven = [...limits(file)];

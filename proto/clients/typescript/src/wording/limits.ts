@@ -7,9 +7,9 @@ import type {
   CheckedTransaction,
   VerifiedFile,
 } from "../verify/result.js";
-import { type CheckedSeries, shownTotals } from "../verify/series/result.js";
+import type { CheckedSeries } from "../verify/series/result.js";
 import { caseLimits } from "./case.js";
-import { plural } from "./phrases.js";
+import { names, plural } from "./phrases.js";
 import { isPruned } from "./summaries.js";
 import { beginsFiring } from "./transactions.js";
 
@@ -27,6 +27,13 @@ const OF_APPROVALS = [
   "That the reasons are true, or that the approvers understood what they signed.",
   "Answers that were later replaced by another answer for the same party.",
 ];
+const OF_ERASURES = [
+  "That no copy exists: each confirmation is only a company's word.",
+  "Anything about what was recorded, erased or unshared after that block.",
+  "Anything about backups, exports, or what people and programs have read.",
+  "Anything about the twin's other data. Public values and samples cannot be erased.",
+  "If a series was for all companies: that those who have since left destroyed theirs.",
+];
 const AUTHORS =
   "Who recorded the samples: anybody who may write the series can add some, with earlier dates.";
 const OF_TOTALS = [
@@ -39,7 +46,7 @@ const OF_TOTALS = [
 /** Yields the limits of the file's claim, and then those of every proof. */
 export function* limits(file: VerifiedFile): Generator<string> {
   if (file.kind === "bundle") yield* ofClaim(file.proven.claim, file.checkedFile !== undefined);
-  else yield* file.kind === "trace" ? OF_TRACES : OF_APPROVALS;
+  else yield* { trace: OF_TRACES, approval: OF_APPROVALS, erasure: OF_ERASURES }[file.kind];
   const who = file.kind === "approval" ? "other companies" : "the companies";
   yield `That ${who} approve of it: their servers sign automatically what is recorded.`;
   yield "That this is still the newest: values, and the list of companies, may have changed.";
@@ -135,9 +142,11 @@ function* ofSeries(claim: CheckedSeries): Generator<string> {
   if (!claim.complete) yield "The figures of the whole period: this file has gaps.";
   if (claim.seals.length)
     yield "That a seal holds what was sent: that is the word of those who vouch.";
-  if (claim.authors.length || shownTotals(claim).corrections.length) {
-    yield "That the authors of unsealed data had the right to send it, and that it fits the twin's model: that is the word of the proof's maker.";
+  if (claim.unprovenRights.length) {
+    yield `That ${names(claim.unprovenRights)} had the right to send unsealed data: that is the word of the proof's maker.`;
   }
+  if (claim.authors.length)
+    yield "That unsealed values fit the twin's model: the ledger never saw them.";
   if (claim.seals.length || claim.publicCount) yield AUTHORS;
   yield* [TRUTH, ...OF_TOTALS];
 }

@@ -57,6 +57,7 @@ const WARNINGS: readonly Warning[] = [
   { pattern: /a record of the PRIVATE series /, label: "a PRIVATE series" },
   { pattern: /^GAP: /, label: "a GAP" },
   { pattern: /sealed days? are the word of /, label: "whose word a seal is" },
+  { pattern: /^The data that is not sealed /, label: "the word of the proof's maker" },
   { pattern: /was retired and (replaced by|belonged to) /, label: "a retired twin" },
   { pattern: /^This file does not show /, label: "models left out" },
   {

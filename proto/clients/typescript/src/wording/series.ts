@@ -4,12 +4,15 @@ import { DAY_US } from "../verify/series/days.js";
 import {
   type CheckedFalseSeal,
   type CheckedSeries,
+  countedTotals,
   type Gap,
-  shownTotals,
 } from "../verify/series/result.js";
 import { day, moment, rounded } from "./formats.js";
 import { grouping, name, names, partPhrase, plural, some, when } from "./phrases.js";
 import { corrected, correctionSentences, figuresPhrase } from "./totals.js";
+
+/** The beginning of the year 9999. A period without an end stops somewhere in that year. */
+const OPEN_END_US = 253_370_764_800_000_000n;
 
 export function* seriesSentences(claim: CheckedSeries): Generator<string> {
   yield mainSentence(claim);
@@ -18,16 +21,19 @@ export function* seriesSentences(claim: CheckedSeries): Generator<string> {
   yield claim.disclosed
     ? `The series is private, and whoever has this file can read ${entries(claim.disclosed)} in it.`
     : "The series is private. This file holds totals, and no list of samples.";
-  yield* correctionSentences(shownTotals(claim));
+  yield* correctionSentences(countedTotals(claim));
 }
 
 /** Returns the figures, after a warning if they are not those of the whole period. */
 export function mainSentence(claim: CheckedSeries): string {
-  const [totals, time] = [shownTotals(claim), when(claim.header)];
+  const [totals, time] = [countedTotals(claim), when(claim.header)];
   const figures = figuresPhrase(totals);
-  const word = claim.seals.some((it) => it.vouchers.length <= 1)
-    ? ", by the word of ONE company,"
-    : "";
+  const unproven = some(claim.unprovenRights.map(name));
+  const conditions = [
+    claim.seals.some((it) => it.vouchers.length <= 1) && "by the word of ONE company",
+    unproven && `IF ${unproven} had the right to change this series`,
+  ].filter(Boolean);
+  const word = conditions.length ? `, ${conditions.join(" and ")},` : "";
   if (claim.complete)
     return `On ${time}${word} the ledger had recorded ${figures}. ${corrected(totals)}`;
   const verdict = claim.gaps.some(({ kind }) => kind === "disputed") ? "DISPUTED" : "INCOMPLETE";
@@ -38,7 +44,7 @@ export function mainSentence(claim: CheckedSeries): string {
 
 /** Returns what is lacking, in a plain sentence. */
 export function describeGap({ kind, fromUs, toUs, author, code, isMakersWord }: Gap): string {
-  const dated = `dated from ${moment(fromUs)} until before ${moment(toUs)}`;
+  const dated = datedPhrase(fromUs, toUs);
   const data = author ? `Data that ${name(author)} sent` : "Data";
   const text = {
     private: `Any samples ${dated} that are for other readers are left out`,
@@ -52,10 +58,16 @@ export function describeGap({ kind, fromUs, toUs, author, code, isMakersWord }: 
   return `${text}${isMakersWord ? "; only the proof's maker says so" : ""}.`;
 }
 
+function datedPhrase(fromUs: bigint, toUs: bigint): string {
+  if (toUs >= OPEN_END_US) return fromUs > 0 ? `dated from ${moment(fromUs)} on` : "of any date";
+  return `dated ${fromUs > 0 ? `from ${moment(fromUs)} until ` : ""}before ${moment(toUs)}`;
+}
+
 /** Yields who vouches for the seals, who sent the rest, and how much of it is public. */
 export function* sourceSentences({
   seals,
   authors,
+  unprovenRights,
   publicCount,
 }: CheckedSeries): Generator<string> {
   const byWord = grouping(
@@ -66,8 +78,12 @@ export function* sourceSentences({
     const days = plural(new Set(own.map((each) => each.day)).size, "sealed day");
     yield `The figures of ${days} are the word of ${who}.`;
   }
-  if (authors.length)
-    yield `The samples that are not sealed were sent by ${some(authors.map(name))}.`;
+  if (authors.length) {
+    const unproven = some(unprovenRights.map(name));
+    const right = unproven && `that ${unproven} had the right to send it, and `;
+    const word = `Only the proof's maker says ${right}that it fits the twin's model, if there is one.`;
+    yield `The data that is not sealed was sent by ${some(authors.map(name))}. ${word}`;
+  }
   if (publicCount) {
     yield `The figures include ${plural(publicCount, "sample")} from before the series was private.`;
   }
@@ -79,7 +95,7 @@ function entries(count: number): string {
 
 /** Returns what a case discloses of a private series. */
 export function disclosureSentence(claim: CheckedSeries): string {
-  const { series, whole } = shownTotals(claim);
+  const { series, whole } = countedTotals(claim);
   const totals = `its totals from ${moment(whole.fromUs)} to ${moment(whole.toUs)}`;
   return `Of the PRIVATE series ${name(series)}, its readers, ${totals}, and ${entries(claim.disclosed)} with their values.`;
 }

@@ -17,7 +17,7 @@ import type {
   Update,
   VerifiedFile,
 } from "../verify/result.js";
-import { shownTotals } from "../verify/series/result.js";
+import { countedTotals } from "../verify/series/result.js";
 import { caseStatements } from "./case.js";
 import { timeText } from "./formats.js";
 import { jsonText, object, operationJson, valueJson } from "./json.js";
@@ -177,7 +177,7 @@ export function values(file: VerifiedFile): string[] {
     case "state":
       return claim.totals?.periods.map(periodLine) ?? [];
     case "series": {
-      const { periods, samples } = shownTotals(claim);
+      const { periods, samples } = countedTotals(claim);
       return [
         ...periods.map(periodLine),
         ...samples.map(

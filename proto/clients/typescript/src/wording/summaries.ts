@@ -27,6 +27,7 @@ import type {
 } from "../verify/result.js";
 import { approvalSentences } from "./approvals.js";
 import { caseSummary } from "./case.js";
+import { erasureSentences } from "./erasures.js";
 import { moment } from "./formats.js";
 import { absent, byKind, countLeaves, originSentence, present } from "./leaves.js";
 import { modelSentences } from "./models.js";
@@ -45,6 +46,8 @@ export function summarize(file: VerifiedFile): Iterable<string> {
       return claimSentences(file.proven.claim, file.checkedFile);
     case "trace":
       return trace(file);
+    case "erasure":
+      return erasureSentences(file);
     case "approval":
       return approvalSentences(file.record, file.proven.claim.header, file);
   }

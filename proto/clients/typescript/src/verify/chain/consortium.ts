@@ -208,7 +208,10 @@ const nodeRecord = record(
     logKey: bytes,
     certificates: list(fields({ der: bytes, validUntilUs: int })),
     disqualified: bool,
-    previous: orElse<unknown>(fields({ disqualified: bool, witnessKey: bytes }), () => null),
+    previous: orElse<{ disqualified: boolean; witnessKey: Uint8Array } | null>(
+      fields({ disqualified: bool, witnessKey: bytes }),
+      () => null,
+    ),
   },
   "previous",
 );
@@ -218,8 +221,9 @@ const memberRecord = record("member", {
   nodes: (it) =>
     [...map(it)].map(([id, value]) => {
       const { previous, ...node } = nodeRecord(value);
+      const former = previous && !previous.disqualified && { previousKey: previous.witnessKey };
       // A node that replaced another holds its member's seat before it votes.
-      return { id, ...node, cosigns: node.voter || previous !== null };
+      return { id, ...node, ...former, cosigns: node.voter || previous !== null };
     }),
 });
 

@@ -14,7 +14,7 @@ import type { ClaimOf, ReceiptProof, ValueProof } from "../bundle.js";
 import type { Applied, CaseState, CheckedCase, Course, Point } from "../case-result.js";
 import { checkIncluded } from "../chain/trust.js";
 import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../result.js";
-import { type CheckedSeries, shownTotals } from "../series/result.js";
+import { type CheckedSeries, countedTotals } from "../series/result.js";
 import { checkSeries } from "../series/series.js";
 import { decodePath, positionOf, verifyInBlock } from "../trees.js";
 import { Meanings, modelsIn } from "./models.js";
@@ -73,7 +73,7 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
 
 function checkPrivate(claim: ClaimOf<"case">, head: Checkpoint): CheckedSeries[] {
   const all = claim.private.map((each) => checkSeries(each, head));
-  const names = all.map((each) => shownTotals(each).series);
+  const names = all.map((each) => countedTotals(each).series);
   checkOrder(names, natural, "PROOF_STATE");
   if (all.some(({ id }) => id !== claim.id))
     fail("PROOF_STATE", "it has a private series of another twin");

@@ -13,7 +13,7 @@ import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
 import type { ValueProof } from "../bundle.js";
 import type { CheckedClaim, Correction, ProvenTotals, Totals } from "../result.js";
-import { shownTotals } from "../series/result.js";
+import { countedTotals } from "../series/result.js";
 import {
   anything,
   bytes,
@@ -226,7 +226,7 @@ export interface Sample {
  * NO_HOURLY_TOTALS.
  */
 export function checkSamples(claim: CheckedClaim, samples: readonly Sample[]): number {
-  const ofPrivate = claim.kind === "series" && claim.detail === "samples" && shownTotals(claim);
+  const ofPrivate = claim.kind === "series" && claim.detail === "samples" && countedTotals(claim);
   const totals = claim.kind === "state" ? claim.totals : ofPrivate;
   if (!totals || totals.periods.some((it) => it.count && it.toUs - it.fromUs > HOUR_US))
     fail("NO_HOURLY_TOTALS");

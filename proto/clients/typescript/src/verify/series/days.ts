@@ -10,6 +10,7 @@ import {
   DAY_PART,
   Excerpt,
   type Figures,
+  keyRange,
   type Leaf,
   NODE_BYTES,
   OMITTED_PART,
@@ -44,6 +45,8 @@ interface Segment extends Omit<SegmentProof, "excerpt"> {
   /** The wanted keys whose hours it has. */
   readonly keys: bigint[];
   readonly excerpt: Excerpt;
+  /** The slots of its root's two keys. Only for those has the ledger checked the authors' right. */
+  readonly checked: bigint[];
 }
 
 export function gap(kind: Gap["kind"], { fromUs, toUs }: Period, more: Partial<Gap> = {}): Gap {
@@ -92,7 +95,8 @@ export function* checkSegments(
     const excerpt = new Excerpt(link.subarray(0, NODE_BYTES), proof.excerpt);
     excerpt.needOnly(keys);
     need(excerpt.leaves.size === excerpt.figures.size, "an unsealed leaf has no body");
-    yield { ...proof, ...details, number: after + BigInt(at + 1), keys, excerpt };
+    const checked = keyRange(link).map((key) => key & ~PART_MASK);
+    yield { ...proof, ...details, number: after + BigInt(at + 1), keys, excerpt, checked };
   }
 }
 
@@ -133,6 +137,7 @@ export class DayContent {
   /** The figures of the sealed hours and days that come without samples. */
   readonly figures = new Map<bigint, Figures>();
   readonly authors = new Set<string>();
+  readonly unprovenRights = new Set<string>();
   readonly seals: SealWord[] = [];
   readonly gaps: Gap[] = [];
   disclosed = 0;
@@ -231,7 +236,10 @@ export class DayContent {
       else {
         const sealed = asSealed(leaf, segment);
         if (!this.leaves.get(key)?.push(sealed)) this.leaves.set(key, [sealed]);
-        for (const each of segment.corrects ? [] : segment.origin.authors) this.authors.add(each);
+        for (const each of segment.origin.authors) {
+          this.authors.add(each);
+          if (!segment.checked.includes(key & ~PART_MASK)) this.unprovenRights.add(each);
+        }
       }
     }
     need(!refused.size, "a refusal fits no leaf");

@@ -142,7 +142,7 @@ function nests(it: CanonicalValue, depth: number): boolean {
   return depth > 0 && hasKeys && [...it.values()].every((each) => nests(each, depth - 1));
 }
 
-function keyRange(node: Uint8Array): [bigint, bigint] {
+export function keyRange(node: Uint8Array): [bigint, bigint] {
   return [dataView(node).getBigUint64(0), dataView(node).getBigUint64(8)];
 }
 

@@ -64,15 +64,12 @@ export class Records {
     this.values = new Map(values.map(({ key, value }) => [keyText(key), value]));
     const numbered = this.take(`twin-number/${number}`);
     need(equal(numbered, encode(twin.id)), "it has the number of another twin");
-    this.slots = series.bindings.map((binding, position) => {
-      const terms = encode([binding.owner, [...binding.readers], binding.keepDays]);
-      return {
-        number: position,
-        key: (number << 24n) | (series.number << 13n) | BigInt(position << 5),
-        collection: toHex(domainHash("collection", terms).subarray(0, 16)),
-        binding,
-      };
-    });
+    this.slots = series.bindings.map((binding, position) => ({
+      number: position,
+      key: (number << 24n) | (series.number << 13n) | BigInt(position << 5),
+      collection: collectionOf(binding),
+      binding,
+    }));
   }
 
   /** Returns the days of a collection that have a segment. */
@@ -103,6 +100,19 @@ export class Records {
   }
 }
 
+export function collectionOf({ owner, readers, keepDays }: SeriesBinding): string {
+  return toHex(domainHash("collection", encode([owner, [...readers], keepDays])).subarray(0, 16));
+}
+
+/** Returns the members of some readers. `all` stands for `everybody`. */
+export function holdersOf(readers: readonly string[], everybody: readonly string[]): string[] {
+  return readers.flatMap((it) => (it === "all" ? everybody : (it.split(/[:/]/)[1] ?? [])));
+}
+
+export function isHolder(readers: readonly string[], member: string): boolean {
+  return holdersOf(readers, [member]).includes(member);
+}
+
 export function sealIn(record: Day, number: bigint): Seal {
   const named = record.seals.find((each) => each.number === number);
   need(named, "it names a seal that the ledger does not have");
@@ -128,14 +138,12 @@ export function checkLinks(record: Day, after: Seal | null, raw: Uint8Array): Ui
 export function sealWord(record: Day, used: Seal, day: bigint, slot: Slot): SealWord {
   const members = new Set([used.sealer, ...used.confirmed].map(memberOf));
   for (const each of used.disputed) members.delete(memberOf(each));
-  const holds = (member: string) =>
-    presentReaders(slot.binding).some((it) => it === "all" || it.split(/[:/]/)[1] === member);
   const disputers = new Set(record.seals.flatMap((each) => each.disputed));
   return {
     day,
     binding: slot.number,
     number: used.number,
-    vouchers: [...members].filter(holds).sort(),
+    vouchers: [...members].filter((it) => isHolder(presentReaders(slot.binding), it)).sort(),
     disputers: [...disputers].filter((each) => !members.has(memberOf(each))).sort(),
   };
 }

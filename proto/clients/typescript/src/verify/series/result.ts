@@ -1,5 +1,5 @@
 /**
- * What a proof shows of a private series: docs/formats/segments.md, "Proofs".
+ * The result of verifying a proof of a private series: docs/formats/segments.md, "Proofs".
  *
  * Then read `records.ts` (the ledger's), `leaves.ts` (leaves and excerpts), `days.ts` (a day's seal
  * and segments), `tally.ts` (corrections and sums), `series.ts` and `false-seal.ts` (the claims).
@@ -25,8 +25,10 @@ interface SeriesFacts {
   readonly detail: string;
   readonly gaps: readonly Gap[];
   readonly seals: readonly SealWord[];
-  /** Who sent the samples that are not sealed. */
+  /** Who sent the data that is not sealed. Only the proof's maker says that it fits the model. */
   readonly authors: readonly string[];
+  /** Those of them whose right to send it is the maker's word too. */
+  readonly unprovenRights: readonly string[];
   /** How many of the counted samples are from before the series was private. */
   readonly publicCount: bigint;
   /** How many single samples and corrections the file holds, even refused ones. */
@@ -92,6 +94,6 @@ export interface CheckedFalseSeal extends SealWord {
 }
 
 /** Returns the totals of what a proof shows, whether or not that is all. */
-export function shownTotals(claim: CheckedSeries): SeriesTotals {
+export function countedTotals(claim: CheckedSeries): SeriesTotals {
   return claim.complete ? claim.totals : claim.partialTotals;
 }

@@ -45,6 +45,7 @@ export function checkSeries(claim: SeriesClaim, head: Checkpoint): CheckedSeries
       gaps,
       seals: days.flatMap((day) => day.seals),
       authors: [...new Set(days.flatMap((day) => [...day.authors]))].sort(),
+      unprovenRights: [...new Set(days.flatMap((day) => [...day.unprovenRights]))].sort(),
       publicCount: ofPublic.reduce((sum, each) => sum + each.count, 0n),
       disclosed: days.reduce((sum, day) => sum + day.disclosed, 0),
       ...(gaps.length ? { complete: false, partialTotals: totals } : { complete: true, totals }),
