@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import signal
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from http import HTTPStatus
@@ -111,21 +111,17 @@ async def run(
         status = stack.enter_context(StatusFile(folder, url, source.identity.member))
         access = stack.enter_context(AccessLog(access_file)) if access_file else None
         mirror = await _open_mirror(stack, source, folder, database_url, copies_when_behind)
-        database, follower = mirror.database, mirror.follower
-        triggers = Triggers(database, follower) if sends_triggers else None
+        triggers = Triggers(mirror.database, mirror.follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
         webhooks = Dispatcher(mirror, folder, webhooks_file)
         public = PublicServer(mirror, folder, database_url)
         outputs = partial(_report_outputs, webhooks, access, public)
         parts = [
-            follower.run(),
+            *_following(mirror, folder, database_url),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
             public.run(),
-            GapFiller(database, database_url, follower.store, follower.tracker).run(),
-            PrivateSamples(database, database_url, follower).run(),
-            _keep_reporting(status, follower, triggers, outputs),
-            keep_measuring(folder, database, follower.tracker),
+            _keep_reporting(status, mirror.follower, triggers, outputs),
             stop.wait(),
         ]
         if triggers:
@@ -136,10 +132,7 @@ async def run(
             parts.append(signer.run())
         if listener:
             parts.append(plain_http.serve(listener, partial(_answer_probe, mirror)))
-        tasks = [asyncio.create_task(part) for part in parts]
-        stack.push_async_callback(cancel_and_wait, *tasks)
-        on_serving(port.url)
-        await _until_one_ends(tasks)
+        await _run_until_one_ends(parts, partial(on_serving, port.url))
     _logger.info("stopped")
 
 
@@ -156,6 +149,17 @@ async def _open_mirror(
     return mirror
 
 
+def _following(mirror: Mirror, folder: Path, url: str) -> list[Coroutine[None, None, object]]:
+    """Returns the parts that fill and measure the database and the lake."""
+    database, follower = mirror.database, mirror.follower
+    return [
+        follower.run(),
+        GapFiller(database, url, follower.store, follower.tracker).run(),
+        PrivateSamples(database, url, follower).run(),
+        keep_measuring(folder, database, follower.tracker),
+    ]
+
+
 def _stop_on_signals() -> asyncio.Event:
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -163,8 +167,15 @@ def _stop_on_signals() -> asyncio.Event:
     return stop
 
 
-async def _until_one_ends(tasks: Sequence[asyncio.Task[object]]) -> None:
-    ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+async def _run_until_one_ends(
+    parts: Sequence[Coroutine[None, None, object]], on_started: Callable[[], None]
+) -> None:
+    tasks = [asyncio.create_task(part) for part in parts]
+    try:
+        on_started()
+        ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        await cancel_and_wait(*tasks)
     for task in ended:
         task.result()
 
