@@ -75,6 +75,7 @@ class Page:
 def opened(session: requests.Session, url: str, path: str, zone: str) -> Iterator[Page]:
     cookies = {**session.cookies.get_dict(), "twinledger-zone": zone or "UTC"}
     headers = {"Cookie": "; ".join(map("=".join, cookies.items())), "Accept-Language": "en"}
+    headers |= {key: it for key, it in session.headers.items() if key == "Authorization"}
     html = session.get(url + path, headers=headers, timeout=WITHIN_S).text
     address = f"{url.replace('http', 'ws', 1)}{SOCKET}&transport=websocket"
     options = {"proxy": None, "open_timeout": WITHIN_S, "max_queue": None}

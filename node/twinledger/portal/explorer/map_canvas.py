@@ -15,6 +15,7 @@ from nicegui.events import GenericEventArguments
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.graphs.maps import Map, Scale
+from twinledger.mirror.reading.sql.bindings import among
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import words
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
@@ -28,11 +29,16 @@ _RARE: Final = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """The numbers of a map at one time, by twin, and the positions if they move."""
+    """The numbers of a map at one time, by twin, and the positions if they move.
+
+    Attributes:
+        private: Those of its series that are private, each as a twin and a key.
+    """
 
     colour: dict[str, float]
     width: dict[str, float]
     positions: dict[str, Point] | None
+    private: frozenset[tuple[str, str]] = frozenset()
 
 
 def read(
@@ -43,10 +49,12 @@ def read(
     def numbers(scale: Scale, twin_ids: list[str]) -> dict[str, float]:
         return maps.numbers(view, scale.quantity.key, twin_ids, time_us, scale.quantity.unit)
 
+    keys = {each.quantity.key for each in (colour, width) if each}
     return Reading(
         numbers(colour, plan.twin_ids) if colour else {},
         numbers(width, list(plan.lines)) if width else {},
         maps.positions(view, plan.sources, list(plan.dots), time_us) if plan.moving else None,
+        frozenset((it.twin_id, key) for key in keys for it in among(view, key, plan.twin_ids)),
     )
 
 

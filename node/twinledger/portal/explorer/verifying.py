@@ -1,18 +1,13 @@
 """Verify: gets a proof, checks it, and says in sentences what it proves and what it does not."""
 
 from collections.abc import Callable
-from contextlib import suppress
-from functools import partial
 from typing import Final
-
-from nicegui import ui
 
 from twinledger.client import Proof
 from twinledger.files import html_verifier
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.past import jobs
-from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.claims import Checked, Claim
 from twinledger.portal.explorer.dialogs import Dialog
@@ -60,16 +55,6 @@ async def explain(
     if not box.is_deleted:
         with box.clear():
             _proven(visit, claim, checked, brief=brief)
-        if series := checked.proof.series:
-            shown, content = (series.twin_id, SERIES_PREFIX + series.record.name), next(iter(box))
-            with suppress(LedgerError):
-                await visit.after_loss([shown], partial(_withdraw, box, content))
-
-
-async def _withdraw(box: Tag, content: ui.element) -> None:
-    if not content.is_deleted:
-        with box.clear():
-            elements.line("Readings of this series were erased, or are no longer shared with you.")
 
 
 def show_progress(subject: str, is_open: Callable[[], bool]) -> jobs.Watcher:

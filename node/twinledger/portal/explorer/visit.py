@@ -3,7 +3,8 @@
 import asyncio
 import json
 import time
-from collections.abc import Awaitable, Callable
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
@@ -19,7 +20,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading.filtering.filters import time_of
-from twinledger.mirror.reading.series import live
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.explorer import elements, words
@@ -64,7 +65,8 @@ class Visit:
         self.overlay, self.confirmation = Tag("div"), Tag("div")
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
-        self._live: list[Callable[[], Awaitable[object]]] = []
+        self._live: list[Callable[[], Awaitable[object]]] = [self._look_for_loss]
+        self._private: dict[tuple[str, str], set[int]] = {}
         self._seen = self._progress()
         self._rested_at = 0.0
         ui.timer(_TICK_S, self._tick, immediate=False)
@@ -153,19 +155,25 @@ class Visit:
         """Calls a function from now on whenever the mirror has new blocks or another state."""
         self._live.append(reload)
 
-    async def after_loss(
-        self, series: list[tuple[str, str]], react: Callable[[], Awaitable[object]]
-    ) -> None:
-        """Calls a function once, when the principal loses private samples of some twins' keys."""
+    async def reload_after_loss(self, series: Iterable[tuple[str, str]]) -> None:
+        """Has the page loaded anew once the principal loses private samples of some twins' keys.
 
-        async def look() -> None:
-            with suppress(LedgerError):  # the next block brings another look
-                if before - await self.ask(live.readable_slots, series):
-                    self._live = [each for each in self._live if each is not look]
-                    await react()
+        That ends its dialogs, scales and prepared downloads, which follow nothing by themselves.
+        """
+        if new := {*series} - self._private.keys():
+            self._private |= await self.ask(_readable_bindings, new)
 
-        if before := await self.ask(live.readable_slots, series):
-            self.follow(look)
+    async def _look_for_loss(self) -> None:
+        if not (before := {**self._private}):
+            return
+        with suppress(LedgerError):  # the next block brings another look
+            now = await self.ask(_readable_bindings, before)
+            if all(each <= now.get(series, set()) for series, each in before.items()):
+                self._private |= now
+                return
+            self.overlay.clear()
+            self.confirmation.clear()
+            self._client.run_javascript("location.reload()")
 
     async def refresh(self) -> None:
         """Reloads all that follows the mirror, after the user's own change."""
@@ -193,6 +201,16 @@ class Visit:
             for reload in self._live:
                 await reload()
             self._rested_at = began + _REST * (time.monotonic() - began)
+
+
+def _readable_bindings(
+    view: View, series: Collection[tuple[str, str]]
+) -> dict[tuple[str, str], set[int]]:
+    twin_ids = defaultdict[str, list[str]](list)
+    for twin_id, key in series:
+        twin_ids[key].append(twin_id)
+    private = (it for key, ids in twin_ids.items() for it in bindings.among(view, key, ids))
+    return {(each.twin_id, each.key): {*each.readable} for each in private}
 
 
 class Region(Generic[Answer]):

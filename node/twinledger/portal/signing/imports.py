@@ -49,12 +49,14 @@ class Planned:
         account: Who asked for it.
         plan: The plan to show. It has no data, and cannot be run by itself.
         obstacle: Why it cannot be run, if so.
+        quoted_twins: The twins whose recorded values its conflicts may quote.
     """
 
     identity: str
     account: str
     plan: ImportPlan
     obstacle: LedgerError | None
+    quoted_twins: list[str]
 
 
 class Imports:
@@ -111,7 +113,8 @@ class Imports:
                     detail = f"the plan took more than {PLANNING_S:g} s"
                     raise LedgerError(Code.REQUEST_TIMEOUT, detail) from None
         _log("read", actor, plan)
-        planned = Planned(actor.identity, actor.account, replace(plan, _work=None), _obstacle(plan))
+        bare, quoted = replace(plan, _work=None), _compared(plan) if plan.conflicts else []
+        planned = Planned(actor.identity, actor.account, bare, _obstacle(plan), quoted)
         self._make_room(actor.account)
         self._waiting[planned] = plan
         return planned
@@ -193,10 +196,14 @@ def imports_of(signer: Signer) -> Imports:
     return Imports(signer)
 
 
+def _compared(plan: ImportPlan) -> list[str]:
+    return [*plan._work.comparison.existing]  # noqa: SLF001 - users need none
+
+
 def _log(action: str, actor: Actor, plan: ImportPlan, **fields: object) -> None:
     """Logs that an actor gets values of the twins with which a plan has compared its file."""
     who = {"account": actor.account, "identity": actor.identity, "address": actor.address}
-    twins = access_log.listed(plan._work.comparison.existing)  # noqa: SLF001 - users need none
+    twins = access_log.listed(_compared(plan))
     access_log.record(action, **who, path="/import", twins=twins, **fields)
 
 

@@ -23,6 +23,9 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
         erp = Application(rig, "erp")
         twin_id = erp.twin()
         line = f"POST /twins/{twin_id}/samples/pulse"
+        for slip in ("readers=", "readers", "reader=all", "readers=,", "keep=", "copies=1"):
+            assert erp.refusal(f"{line}?{slip}", {"value": 1})[0] == 400
+        assert erp.refusal(line, {"value": 1, "readers": None})[0] == 400
         tried = erp.write(f"{line}?readers=all&dry_run=true", TWO_DAYS)["operations"]
         assert [each["operation"] for each in tried] == ["bind_series", *["commit_segment"] * 2]
         first, again = (
@@ -37,6 +40,9 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
         assert erp.refusal(f"{line}?keep=1y", {"value": 1})[1] == "READERS_DIFFER"
         assert erp.refusal(f"{line}?ask=please", {"value": 1})[1] == "NOT_APPROVABLE"
         assert erp.refusal(line, {"value": 1}, If_Match='"2"')[1] == "BAD_REQUEST"
+        for query in ("", "?ask=please&approvers=member:utility", "?dry_run=true"):
+            assert erp.refusal(f"{line}s{query}", {"value": 1})[1] == "BAD_REQUEST"
+        assert erp.write(f"{line}s?public=true", {"value": 1})["version"]
 
 
 @pytest.mark.filterwarnings("ignore:Private, for")

@@ -65,7 +65,10 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
     ),
     "public": (
         {"type": "boolean", "default": False},
-        "Record it for every member and for ever, though it has the name of a private property.",
+        (
+            "Record it for every member and for ever, though it has the name of a private property,"
+            " or begins a series on a twin that has private ones."
+        ),
     ),
     "allow_commands": (
         {"type": "boolean", "default": False},

@@ -44,10 +44,12 @@ _ADVICE: Final = {
     ),
     Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
     Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
+    Code.SERIES_ERASED: "An admin of the twin's owner can begin the series again.",
     Code.UNIT_MISMATCH: "Enter it in the unit that its field names.",
     Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
 }
 _REQUIRE: Final = "\nrequire "
+_OPTION_NAMES: Final = re.compile(r" \(--[\w-]+, \w+\)")
 _FOR_PROGRAMMERS: Final = re.compile(r"`|(?<!\w)--\w|\bSDK\b|\.md\b|\w\(\)|command line")
 
 
@@ -55,7 +57,7 @@ def next_step(error: LedgerError) -> str:
     """Returns advice that can be followed in a browser."""
     if error.code in _ADVICE:
         return _ADVICE[error.code]
-    sentences = re.split(r"(?<=\.) (?=[A-Z])", error.next_step)
+    sentences = re.split(r"(?<=\.) (?=[A-Z])", _OPTION_NAMES.sub("", error.next_step))
     usable = [each for each in sentences if not _FOR_PROGRAMMERS.search(each)]
     return " ".join(usable) or "Check what you entered, or ask an admin of your company."
 

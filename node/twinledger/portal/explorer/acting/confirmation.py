@@ -55,6 +55,7 @@ async def confirm(
     details: Callable[[], object] | None = None,
     within: str = "",
     samples: Sequence[wording.Row] = (),
+    is_private: bool = False,
 ) -> None:
     """Opens the confirmation of an action, above a form's dialog if there is one.
 
@@ -67,10 +68,12 @@ async def confirm(
             for. By default a form's dialog closes, and the page's parts reload.
         details: Adds what the operations only refer to: a private value, a file, a proposal.
         within: The time that a command's device has, from the moment of signing.
-        samples: What its segments hold, if the samples turn out to be private.
+        samples: The readings that it records. If they are private, its operations lack them.
+        is_private: Whether it corrects a private reading.
     """
     dialog = Dialog(visit.confirmation, title)
-    await _Confirmation(visit, dialog, title, verb, then, details, within, samples).prepare(action)
+    terms = title, verb, then, details, within, samples, is_private
+    await _Confirmation(visit, dialog, *terms).prepare(action)
 
 
 @dataclass(slots=True)
@@ -85,6 +88,7 @@ class _Confirmation:
     details: Callable[[], object] | None
     within: str
     samples: Sequence[wording.Row]
+    is_private: bool
     _offered: Draft | None = field(default=None, init=False)
     _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
         default=None, init=False
@@ -117,17 +121,23 @@ class _Confirmation:
             yield
 
     def _offer(self, draft: Draft, models: wording.Vocabularies) -> None:
+        is_private = self.is_private or actions.has_segment(draft.plan.operations)
+        fate = "The ledger keeps this for good."
+        if is_private:
+            fate = "This is private: only the series' readers get it, and it can be erased."
+        elif self.samples:
+            fate = f"This reading reaches every member. {fate}"
         with self._step(self.title):
             with elements.line("You sign as "):
                 elements.text(words.authors([draft.identity]), "name")
-                elements.text(". The ledger keeps this for good.")
+                elements.text(f". {fate}")
             with _part("What you sign"):
                 wording.add_rows(
                     row
                     for each in draft.plan.operations
                     for row in wording.rows_of(each, models, self.within)
                 )
-                if actions.has_segment(draft.plan.operations):
+                if is_private:
                     wording.add_rows(self.samples)
                 if self.details:
                     self.details()
@@ -136,7 +146,10 @@ class _Confirmation:
             if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
                 with _part("What would change"):
                     wording.add_rows(effects)
-            advice.warnings(draft.plan.findings)
+            audiences = [it for it in draft.plan.findings if it.code == Code.SERIES_IS_PRIVATE]
+            for each in audiences:
+                elements.note(each)
+            advice.warnings(it for it in draft.plan.findings if it not in audiences)
             with elements.line(classes="beside decision"):
                 elements.button(self.verb, partial(self._sign, draft), "button primary")
                 elements.button("Cancel", self.dialog.close)

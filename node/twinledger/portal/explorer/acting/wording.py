@@ -94,6 +94,8 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
             f"close the alarm {phrases.name(message.name)} of {phrases.name(message.twin_id)}"
         )
         sentence += f", and earlier ones of that name (up to version {message.through_version})"
+    elif kind == "commit_segment":
+        sentence = "send private readings to their readers"
     elif kind == "vote":
         side = "for" if message.approve else "against"
         sentence = f"cast one company's vote {side} proposal {message.proposal}"
@@ -274,6 +276,8 @@ def draft_json(operation: Operation, within: str = "") -> Any:
     for each in (form, *form.get("operations", ())) if form else ():
         if each["operation"] == "put_content":
             each["commitment"] = "(set at signing)"
+        elif each["operation"] == "commit_segment":
+            each.update(dict.fromkeys(("root", "file", "hours", "as_of"), "(set at signing)"))
         elif each["operation"] == "send_command":
             each["deadline_us"] = f"(within {within} of signing)" if within else "(set at signing)"
     return form

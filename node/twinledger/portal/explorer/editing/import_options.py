@@ -10,6 +10,7 @@ from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
+from twinledger.twins.private.collections import EVERY_MEMBER
 
 
 class _Option(NamedTuple):
@@ -80,10 +81,10 @@ OPTIONS: Final = {
     "correct": _Option("Reason to correct conflicting readings"),
     "skip_refused": _Option("Skip refused rows", "", _YES),
     "create_missing": _Option("Create missing twins", "", _YES),
-    "for": _Option("Keep the readings private, for", "member:insurer, member:maker"),
-    "keep": _Option("Keep private readings for", "30d or 10y"),
+    "for": _Option("Make its series private, for", "insurer, clinic/nurse"),
+    "keep": _Option("Destroy private readings after", "30d or 10y"),
     "ignore_rules": _Option("Make series private that rules read", "", _YES),
-    "public": _Option("Publish private names", "", _YES),
+    "public": _Option("Publish despite private values or series", "", _YES),
     "allow_commands": _Option("Let old readings command machines", "", _YES),
 }
 TAGS: Final = "Table of tags"
@@ -168,6 +169,15 @@ def mapping_of(texts: forms.Fields, exact: TableMapping | None = None) -> TableM
     return TableMapping.of(given)
 
 
+def _readers(text: str) -> tuple[str, ...] | None:
+    """Reads subjects, or members and identities as pages write them. None only if it is blank."""
+    subjects = (
+        it if ":" in it or it == EVERY_MEMBER else f"{'identity' if '/' in it else 'member'}:{it}"
+        for it in text.replace(",", " ").split()
+    )
+    return (*subjects,) if text.strip() else None
+
+
 def choices_of(texts: forms.Fields) -> Choices:
     """Returns the other options in a form's fields. Raises BAD_REQUEST."""
     if (on_conflict := texts.get("on_conflict", "")) not in _CONFLICTS:
@@ -177,7 +187,7 @@ def choices_of(texts: forms.Fields) -> Choices:
         skip_refused=texts.get("skip_refused") == "yes",
         create_missing=texts.get("create_missing") == "yes",
         reason=forms.one_line(texts.get("correct", "")),
-        readers=tuple(texts.get("for", "").replace(",", " ").split()) or None,
+        readers=_readers(texts.get("for", "")),
         keep=texts.get("keep", "").strip() or None,
         ignore_rules=texts.get("ignore_rules") == "yes",
         public=texts.get("public") == "yes",

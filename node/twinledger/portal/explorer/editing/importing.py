@@ -16,6 +16,8 @@ from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestio
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading.sql.bindings import keys_by_twin
 from twinledger.portal.explorer import elements, frame, words
 from twinledger.portal.explorer.acting import advice, forms
 from twinledger.portal.explorer.acting.uploads import FileField, Upload
@@ -60,13 +62,16 @@ async def show(visit: Visit) -> None:
     subtitle = "You see a plan first. What the ledger already has is skipped."
     signing_of(visit.request)
     frame.heading("Import", subtitle, above=frame.section("Twins"))
-    _ImportPage(visit)
+    protocol = await visit.ask(consortium.protocol_in_force)
+    _ImportPage(visit, may_be_private=protocol >= 3)  # noqa: PLR2004
 
 
 class _ImportPage:
     """The form, and below it one of: progress, a plan, a result or an error."""
 
-    def __init__(self, visit: Visit) -> None:
+    def __init__(self, visit: Visit, *, may_be_private: bool) -> None:
+        self._visit = visit
+        self._kept = "all but private readings" if may_be_private else "this"
         signer, self._actor = signing_of(visit.request)
         self._imports = imports_of(signer)
         self._planned: Planned | None = None
@@ -98,7 +103,7 @@ class _ImportPage:
         form.on("input", self._withdraw_plan, [], throttle=0.5, trailing_events=False)
         self._outcome = Tag("div", "region stack", tabindex=-1)
         self._status = Tag("div", "quiet", role="status")
-        self._draw_options({}, [])
+        self._draw_options({}, ["for", "keep"] if may_be_private else [])
         form.client.on_delete(self._forget)
 
     def _draw_options(
@@ -114,7 +119,7 @@ class _ImportPage:
             rest = [key for key in OPTIONS if key not in drawn]
             if keys := [key for key in rest if key in self._asked or texts.get(key)]:
                 import_options.add_fields(keys, texts, self._columns)
-        if "tags" in self._asked and not keys:
+        if "tags" in self._asked and not {*keys} - {"for", "keep"}:
             self._more.set(open=True)
         with self._others.clear():
             import_options.add_fields([it for it in rest if it not in keys], texts, self._columns)
@@ -202,6 +207,9 @@ class _ImportPage:
                 self._forget()
             else:
                 self._draw_plan(self._planned, texts, mapping)
+                if twin_ids := self._planned.quoted_twins:
+                    series = await self._visit.ask(lambda view: [*keys_by_twin(view, twin_ids)])
+                    await self._visit.reload_after_loss(series)
 
     def _fill_in(self, texts: dict[str, str], saved: Upload | None) -> TableMapping:
         """Puts saved options and answers into the fields, where they can be seen and changed."""
@@ -258,7 +266,7 @@ class _ImportPage:
                 elements.line("There is nothing to record.", "name")
             else:
                 signer = words.authors([self._actor.identity])
-                elements.line(f"You sign as {signer}. The ledger keeps this for good.")
+                elements.line(f"You sign as {signer}. The ledger keeps {self._kept} for good.")
             if answers:
                 import_questions.add_to_plan(answers, self._form)
             with elements.line(classes="beside decision"):
@@ -295,6 +303,8 @@ class _ImportPage:
             self._file.release()
             self._last_file = None
             if not self._outcome.is_deleted:
+                if texts.get("public"):  # that was said of this file only
+                    self._draw_options({**texts, "public": ""}, [])
                 with self._outcome.clear():
                     _result(result)
 

@@ -114,8 +114,9 @@ class ValueInput:
     """The fields of one value. Without a shape from a model, its type can be chosen."""
 
     def __init__(
-        self, visit: Visit, label: str, shape: Shape | None, drawn: Maybe = ABSENT
+        self, visit: Visit, label: str, shape: Shape | None, drawn: Maybe = ABSENT, kind: str = ""
     ) -> None:
+        """`kind` is the type that is chosen at first, if not that of the `drawn` value."""
         self._locale, self._label, self._drawn = locale_of(visit), label, drawn
         self._own_kind = "string" if drawn is ABSENT else shapes.kind_of(drawn)
         self._entry = Entry("value", shape or self._own_shape(), self._locale, drawn)
@@ -124,7 +125,7 @@ class ValueInput:
             add(self._entry)
         else:
             own = {"json": "Fields"} if self._entry.shape.fields else {}
-            chooser("Type", PLAIN_KINDS | own, self._own_kind, self._draw)
+            chooser("Type", PLAIN_KINDS | own, kind or self._own_kind, self._draw)
 
     def read(self, fields: forms.Fields, newest: Maybe = ABSENT) -> Maybe:
         """As `Entry.read`."""

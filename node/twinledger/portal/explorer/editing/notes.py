@@ -24,6 +24,7 @@ from twinledger.portal.signing.actions import twins as actions
 from twinledger.portal.signing.signer import Result
 from twinledger.proofs.wording.operations import subject_phrase
 from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.private.collections import EVERY_MEMBER
 
 CHARACTERS_MAX: Final = 4_000
 _OWN_NAME: Final = re.compile(r"file/(note|photo)-[0-9]{8}-[0-9]{6}-[0-9a-f]{4}\b")
@@ -35,11 +36,17 @@ def kind_of(path: str) -> str:
     return match[1] if match else ""
 
 
+def reader_names(readers: Sequence[str]) -> str:
+    """Returns readers for a sentence, such as `clinic/nurse and insurer`."""
+    names = [x[7:] if re.fullmatch("member:[^:]+", x) else subject_phrase(x) for x in readers]
+    return "all members" if EVERY_MEMBER in readers else listing(names)
+
+
 def audience_text(readers: Sequence[str]) -> str:
     """Says in a sentence who gets a private value or a file."""
-    names = [x[7:] if re.fullmatch("member:[^:]+", x) else subject_phrase(x) for x in readers]
+    names = reader_names(readers) or "your company"
     return (
-        f"It is for {listing(names) or 'your company'}: for those there who may read the twin, and"
+        f"It is for {names}: for those there who may read the twin, and"
         " for their admins and auditors."
     )
 

@@ -6,8 +6,9 @@ from typing import Final
 
 from twinledger.client.internal.writing import Consent
 from twinledger.ledger.canonical import Timestamp
-from twinledger.mirror.reading.answers import Sample
+from twinledger.mirror.reading.answers import Page, Sample
 from twinledger.mirror.reading.series import plots, samples
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
 from twinledger.portal.explorer.acting import forms, wording
@@ -22,15 +23,19 @@ from twinledger.portal.signing.actions import twins as actions
 _LISTED: Final = 8
 _ALLOW: Final = "allow_commands"
 _ALLOW_LABEL: Final = "If a rule would command a machine"
+_STILL_PUBLIC: Final = (
+    "This reading is from before the series was private. Every member gets your correction and"
+    " your reason, for ever."
+)
 
 
-def _listed(view: View, twin_id: str, key: str, from_us: int | None) -> list[Sample]:
+def _listed(view: View, twin_id: str, key: str, from_us: int | None) -> Page[Sample]:
     """Returns the readings from a time on, or else the newest with the last one first."""
     first_us = plots.time_of_recent(view, twin_id, key, _LISTED) if from_us is None else from_us
     # Several readings may share the first time.
     limit = _LISTED * (4 if from_us is None else 1)
-    items = samples.page(view, twin_id, key, from_us=first_us, limit=limit).items
-    return [*reversed(items)] if from_us is None else [*items]
+    page = samples.page(view, twin_id, key, from_us=first_us, limit=limit)
+    return replace(page, items=page.items[::-1]) if from_us is None else page
 
 
 async def open_list(visit: Visit, twin_id: str, key: str) -> None:
@@ -66,10 +71,12 @@ def _text(model: Vocabulary, key: str, sample: Sample) -> str:
     return model.exact(key, sample.value)
 
 
-def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, listed: list[Sample]) -> None:
-    if not listed:
+def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, page: Page[Sample]) -> None:
+    if page.gaps:
+        elements.warnings(page.warnings)
+    elif not page.items:
         elements.empty("There are no readings from that time on.")
-    for sample in listed:
+    for sample in page.items:
         when, text = words.moment(sample.time_us, seconds=True), _text(model, key, sample)
         with elements.line(classes="entry"):
             with elements.line(classes="grows"):
@@ -79,10 +86,13 @@ def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, listed: list[
             elements.button("Correct", open_it, aria_label=f"Correct {text} of {when}")
 
 
-def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: Sample) -> None:
+async def _open_form(
+    visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: Sample
+) -> None:
     when, shapes = words.moment(sample.time_us, seconds=True), Shapes(model)
     shape = shapes.of_key(key) or shapes.of_value(sample.value, model.name(key))
     entry = Entry("value", replace(shape, unit=sample.unit), inputs.locale_of(visit), sample.value)
+    is_private = bool(sample.segment_height)
 
     async def submit(fields: forms.Fields) -> None:
         is_withdrawn = "withdraw" in fields
@@ -93,20 +103,24 @@ def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: 
             raise inputs.missing("give a reason")
         reading = twin_id, key.partition("/")[2], Timestamp(sample.time_us), value
         action = actions.correct(*reading, reason=reason, old=sample.value, withdrawn=is_withdrawn)
-        action = replace(action, consent=Consent(allow_commands=fields.get(_ALLOW) == "yes"))
+        consent = Consent(public=is_exception, allow_commands=fields.get(_ALLOW) == "yes")
+        action = replace(action, consent=consent)
         verb = "Withdraw" if is_withdrawn else "Correct"
         rows = [wording.Row(f"Recorded for {when}", _text(model, key, sample))]
-        details = partial(wording.add_rows, rows)
-        await confirm(visit, f"{verb} a reading of {twin_id}", action, verb=verb, details=details)
+        details, title = partial(wording.add_rows, rows), f"{verb} a reading of {twin_id}"
+        await confirm(visit, title, action, verb=verb, details=details, is_private=is_private)
 
     with inputs.dialog(visit, f"Correct a reading of {twin_id}"):
         elements.line(f"{model.name(key)} was {_text(model, key, sample)} on {when}.")
+        if is_exception := not is_private and bool(await visit.ask(bindings.find, twin_id, key)):
+            elements.warnings([_STILL_PUBLIC])
         with forms.form(submit):
             inputs.add(entry)
             forms.reason_area("Reason", required=True)
-            where = "with the series' readers" if sample.segment_height else "in the history"
+            where = "with the series' readers" if is_private else "in the history"
             elements.note(f"The old value stays {where}, with your name and your reason.")
-            forms.select(_ALLOW_LABEL, _ALLOW, {"": "Stop", "yes": "Go on: it acts today"}, "")
+            if not is_private:  # rules see no private reading
+                forms.select(_ALLOW_LABEL, _ALLOW, {"": "Stop", "yes": "Go on: it acts today"}, "")
             with elements.line(classes="beside decision"):
                 forms.submit_button("Review")
                 forms.submit_button("Withdraw it instead", "button", name="withdraw", value="yes")

@@ -1,11 +1,13 @@
 """The forms that change a property, set a new one, or record a reading."""
 
+from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.internal.reading import overlap
-from twinledger.client.internal.writing import Privacy
+from twinledger.client.internal.writing import AS_BOUND, Consent, Privacy
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path
@@ -13,13 +15,14 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.reading import consortium, contents, twins
 from twinledger.mirror.reading.answers import TwinDetail, is_series
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
 from twinledger.portal.explorer.acting import forms, wording
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.editing import inputs, rights
 from twinledger.portal.explorer.editing.entries import ABSENT, Maybe
-from twinledger.portal.explorer.editing.notes import audience_text
+from twinledger.portal.explorer.editing.notes import audience_text, audiences_of, reader_names
 from twinledger.portal.explorer.editing.shapes import Shapes
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -29,6 +32,7 @@ from twinledger.twins.content.records import Content
 
 _OPTIONS_MAX: Final = 500
 _QUOTED_MAX: Final = 500
+_PUBLIC: Final = "Public: every member, for ever"
 _SECTIONS: Final = {
     "reported": "A property",
     "desired": "A desired value",
@@ -75,17 +79,17 @@ async def open_change(visit: Visit, twin_id: str, key: str) -> None:
     """Opens the form for a property that the twin has."""
     with inputs.dialog(visit, f"Change a value of {twin_id}"):
         twin, model, _ = await visit.ask(_load, twin_id)
-        _ValueForm(visit, twin, model, key, await _stored(visit, twin, key))
+        _ValueForm(visit, twin, model, key, await _stored(visit, twin, key), {})
 
 
 async def open_addition(visit: Visit, twin_id: str) -> None:
     """Opens the form for a property that the twin lacks, or for a new reading."""
     with inputs.dialog(visit, f"Add a value to {twin_id}"):
         twin, model, allowed = await visit.ask(_load, twin_id)
-        may_bind = await visit.ask(consortium.protocol_in_force) >= 3  # noqa: PLR2004
+        audiences = await visit.ask(_audiences, twin)
 
         def draw(key: str) -> None:
-            _ValueForm(visit, twin, model, key, _NOTHING, may_bind=may_bind)
+            _ValueForm(visit, twin, model, key, _NOTHING, audiences)
 
         keys = [each for each in _addable(twin, model) if allowed.allow(Permission.WRITE, each)]
         options = {
@@ -95,17 +99,38 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
         if not model.parts:
             allows = partial(allowed.allow_some, Permission.WRITE)
             sections = {key: f"{x} with a new name" for key, x in _SECTIONS.items() if allows(key)}
-            options = sections | options
+            options = options | sections if twin.private_series else sections | options
         if options:
             inputs.chooser("Value", options, next(iter(options)), draw)
         else:
             elements.empty("It has all values that you may add.", "Change one under Values.")
 
 
+def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
+    """Returns the choices of who gets a new reading, by their words. The first is the default."""
+    if consortium.protocol_in_force(view) < 3:  # noqa: PLR2004
+        return {}
+    usual = "As already set" if twin.private_series else "Every member, unless its model is private"
+    current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
+    known = {
+        Privacy(it.present_readers, it.keep_days): words.key(key)
+        for key, it in current
+        if not (it.erased or it.sold)
+    }
+    members = audiences_of(view, twin.id).values()
+    return {
+        usual: AS_BOUND,
+        **{f"Private, like {name}": each for each, name in known.items()},
+        **{f"Private: {reader_names(each)}": Privacy.of(each, None) for each in members},
+        _PUBLIC: AS_BOUND,
+    }
+
+
 def _addable(twin: TwinDetail, model: Vocabulary) -> list[str]:
     """Returns the keys of the model that are not set, and those of all series."""
     taken = [*(each.key for each in twin.properties), *(each.path for each in twin.contents)]
-    keys = [each.last.key for each in twin.series] if not model.parts else []
+    series = [*(it.key for it in twin.private_series), *(it.last.key for it in twin.series)]
+    keys = [] if model.parts else [*dict.fromkeys(series)]
     for path, part in model.parts.items():
         if part.kind == "telemetry":
             keys.append(f"telemetry/{path}")
@@ -127,11 +152,11 @@ class _ValueForm:
         model: Vocabulary,
         key: str,
         stored: Stored,
-        *,
-        may_bind: bool = False,
+        audiences: Mapping[str, Privacy],
     ) -> None:
         self._visit, self._id, self._model = visit, twin.id, model
         self._key, self._drawn, self._seen = key, stored, {key: stored}
+        self._audiences = audiences
         shapes, label = Shapes(model), "Its value" if key in _SECTIONS else model.name(key)
         shape = shapes.of_key(key)
         if shape is None and is_series(key) and key in twin.values:
@@ -139,23 +164,36 @@ class _ValueForm:
         with inputs.form(self._submit):
             if key in _SECTIONS:
                 elements.field("Name", "name", required=True, autocomplete="off")
-            self._input = inputs.ValueInput(visit, label, shape, stored.value)
+            is_reading = key.startswith("telemetry")
+            kind = "double" if is_reading else ""
+            self._input = inputs.ValueInput(visit, label, shape, stored.value, kind)
             if stored.private:
                 elements.line(f"It stays private. {audience_text(stored.private.readers)}")
-            elif may_bind and key.startswith("telemetry"):
-                label, example = "Make the series private, for", "such as member:insurer"
-                elements.field(label, "readers", placeholder=example, autocomplete="off")
-                elements.note("A private series stays so if you leave this empty.")
-            elif not stored.mark and not key.startswith("telemetry"):
+            elif is_reading:
+                self._add_audience(twin)
+            elif not stored.mark:
                 own = visit.identity.partition("/")[0]
                 options = {"": "Everybody who may read the twin", "own": f"Private: only {own}"}
                 # A desired price says as much as the private, reported one.
                 paths = [it.path.partition("/")[2] for it in twin.contents]
                 has_private = any(overlap(it, key.partition("/")[2]) for it in paths)
+                has_private |= key in _SECTIONS and bool(twin.private_series)
                 forms.select("Who can read it", "readers", options, "own" if has_private else "")
         if stored.value is not ABSENT and not stored.private:
             with elements.line(classes="beside"):
                 elements.button("Remove this value…", self._remove)
+
+    def _add_audience(self, twin: TwinDetail) -> None:
+        private = next((it for it in twin.private_series if it.key == self._key), None)
+        if private:
+            stays = "It stays private. The next step names its readers."
+            elements.line("It was erased." if private.erased else stays)
+        elif self._audiences:
+            options = {each: each for each in self._audiences}
+            if self._key in twin.values:
+                elements.line("This series is public so far.")
+            forms.select("Who can read it", "readers", options, next(iter(options)))
+            elements.note("Your choice also holds for its later readings.")
 
     async def _remove(self) -> None:
         section, _, path = self._key.partition("/")
@@ -174,7 +212,7 @@ class _ValueForm:
             raise inputs.missing(other if self._drawn.mark else "enter a value")
         section, _, path = key.partition("/")
         if is_series(key):
-            await self._record(key, value, fields.get("readers", "").replace(",", " ").split())
+            await self._record(key, value, fields.get("readers"))
             return
         stored = await self._unchanged(key)
         is_private = bool(stored.private or self._drawn.private or fields.get("readers"))
@@ -187,9 +225,13 @@ class _ValueForm:
         details = partial(wording.add_rows, [row]) if is_private else None
         await confirm(self._visit, f"Change {self._id}", action, verb="Save", details=details)
 
-    async def _record(self, key: str, value: Any, readers: list[str]) -> None:
+    async def _record(self, key: str, value: Any, audience: str | None) -> None:
+        privacy = AS_BOUND if audience is None else self._audiences.get(audience)
+        if privacy is None:
+            raise inputs.missing("choose who can read it")
         samples = {key.partition("/")[2]: [(Timestamp(words.now_us()), value)]}
-        action = actions.record(self._id, samples, privacy=Privacy.of(readers or None, None))
+        action = actions.record(self._id, samples, privacy=privacy)
+        action = replace(action, consent=Consent(public=audience == _PUBLIC))
         action = actions.if_model(action, self._id, self._model.model)
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
         await confirm(

@@ -254,11 +254,10 @@ async def show(visit: Visit) -> None:
 
     async def load() -> _Answer:
         answer = await _rank(visit, query)
-        await visit.after_loss([(each.id, each.key) for each in answer.ranked], region.reload)
+        await visit.reload_after_loss((each.id, each.key) for each in answer.ranked)
         return answer
 
-    region: Region[_Answer] = Region("the comparison", load, lambda it: _draw(visit, query, it))
-    await region.reload()
+    await Region("the comparison", load, lambda each: _draw(visit, query, each)).reload()
 
 
 def _choices(visit: Visit, query: _Query, quantities: list[_Choice]) -> None:

@@ -145,6 +145,7 @@ class _MapPage:
         except LedgerError:
             self._canvas.paint(Reading({}, {}, None), None, None)  # not another time's colours
             raise
+        await self._visit.reload_after_loss(reading.private)
         self._canvas.paint(reading, colour, width)
         return reading, colour, width
 
@@ -159,6 +160,8 @@ class _MapPage:
                 models = (self._models[self._plan.models[twin]] for twin in reading.colour)
                 if reading.colour and all(each.is_enum(colour.quantity.key) for each in models):
                     self._codes(reading.colour, colour)
+                elif reading.private and not reading.colour:
+                    elements.note("It is private, and you can see no reading at this time.")
                 else:
                     _colour_legend(colour)
                     self._extremes(reading.colour, colour)
@@ -236,6 +239,7 @@ def _shape_legend(
     blank = {plan.models[twin] for twin in plan.dots.keys() - reading.colour.keys()}
     if colour and blank.difference(map_canvas.rare_models(plan, plan.dots)):
         entries["hollow"] = f"no {colour.quantity.label or colour.quantity.path}"
+        entries["hollow"] += " that you can see" if reading.private else ""
     with elements.line(classes="legend-shapes note"):
         for shape, meaning in entries.items():
             if meaning:
@@ -291,7 +295,8 @@ class _TwinCard:
                 return None
             twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
             model = await self._visit.ask(vocabulary.of_model, twin.model)
-            if not key:  # its series may have been erased
+            await self._visit.reload_after_loss((twin_id, it.key) for it in twin.private_series)
+            if not key:  # its series may have expired
                 self._charted = self._drawing = None
             if key and self._charted != (twin_id, key, (twin.version, twin.series)):
                 plot = await self._visit.ask(plots.plot, twin_id, key, zone=viewer_zone.current())
@@ -329,6 +334,8 @@ class _TwinCard:
             verifying.button(self._visit, claims.of_value(self._visit, twin.id, value, model))
         elements.note(f"{model.name(value.key)} at {words.moment(value.time_us)}")
         elements.authors("reported by ", value.origin.authors, classes="note")
+        doubts = (it.doubt(value) for it in twin.private_series if it.key == value.key)
+        elements.warnings(filter(None, doubts))
 
 
 def _value_of(

@@ -46,6 +46,7 @@ class _Summary(NamedTuple):
     readings_today: int | None
     waiting: Waiting
     open_alarms: tuple[int, bool]
+    has_private_series: bool
 
 
 def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
@@ -53,7 +54,8 @@ def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
     kinds = sum(bool(each.model) for each in models)
     midnight = datetime.combine(datetime.now(zone), time(), zone)
     today = overview.samples_since(view, int(midnight.timestamp()) * SECOND_US)
-    return _Summary(figures, consortium.current(view), kinds, today, find(view), open_count(view))
+    current, is_partial = consortium.current(view), view.has_private_series
+    return _Summary(figures, current, kinds, today, find(view), open_count(view), is_partial)
 
 
 def _recent(view: View) -> list[updates.Update]:
@@ -103,7 +105,8 @@ def _figures(visit: Visit, summary: _Summary) -> None:
             kinds = f" of {plural(summary.models, 'kind')}" if summary.models else ""
             retired = f", {counts.retired_twins:,} retired" if counts.retired_twins else ""
             elements.figure(f"{counts.twins:,}", noun(counts.twins, "twin") + kinds + retired)
-        _second_figure(counts, summary.readings_today)
+        counted = "public reading" if summary.has_private_series else "reading"
+        _second_figure(counts, summary.readings_today, counted)
         with elements.link("", "/blocks", "card"):
             label = f"{noun(newest.height, 'block')}, the newest "
             with elements.figure(f"{newest.height:,}", label):
@@ -113,7 +116,7 @@ def _figures(visit: Visit, summary: _Summary) -> None:
             elements.figure(signed, "members signed the newest block")
 
 
-def _second_figure(counts: overview.Counts, today: int | None) -> None:
+def _second_figure(counts: overview.Counts, today: int | None, counted: str) -> None:
     """Adds the number of readings or, in a ledger without series, of relationships."""
     if not counts.samples:
         links = counts.relationships
@@ -124,7 +127,7 @@ def _second_figure(counts: overview.Counts, today: int | None) -> None:
     if today is not None:
         detail = f", {'all' if today == counts.samples else f'{today:,}'} recorded today"
     with elements.link("", "/compare", "card"):
-        elements.figure(f"{counts.samples:,}", noun(counts.samples, "reading") + detail)
+        elements.figure(f"{counts.samples:,}", noun(counts.samples, counted) + detail)
 
 
 def _questions(invitations: dict[str, str]) -> None:

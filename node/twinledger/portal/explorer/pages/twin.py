@@ -2,7 +2,7 @@
 
 import asyncio
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from nicegui import background_tasks
 
@@ -127,14 +127,9 @@ async def show(visit: Visit) -> None:
     page = _TwinPage(visit, newest, span, model, former)
     await flag.reload()
     await page.move()
-    await page.predictions.reload()
-    visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
-    await page.orders.reload()
-    visit.follow(page.orders.keep_up)
-    await page.alarms.reload()
-    visit.follow(page.alarms.keep_up)
-    await page.approvals.reload()
-    visit.follow(page.approvals.keep_up)
+    for region in page.notices:
+        await region.reload()
+        visit.follow(region.keep_up)
     visit.follow(page.keep_up)
     visit.follow(flag.keep_up)  # a correction changes another twin
 
@@ -156,6 +151,35 @@ def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
         claim = claims.of_twin(visit, twin.id, has_private_series=bool(twin.private_series))
         verifying.button(visit, claim, "Verify the whole twin")
         evidence.button(visit, twin.id)
+
+
+def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
+    """Adds the cards that change with other twins, and ignore the slider."""
+    return [
+        Region(
+            "open work orders",
+            lambda: visit.ask(work_orders.of_twin, twin_id),
+            partial(work_orders.twin_card, visit),
+            _FIRST_ON_PHONES,
+        ),
+        Region(
+            "open alarms",
+            lambda: visit.ask(alarms.of_twin, twin_id),
+            partial(alarms.twin_card, visit, twin_id),
+            _FIRST_ON_PHONES,
+        ),
+        Region(
+            "open approvals",
+            lambda: visit.ask(approvals.open_on, twin_id),
+            partial(approvals.twin_card, twin_id),
+            _FIRST_ON_PHONES,
+        ),
+        Region(
+            "predictions",
+            lambda: visit.ask(twin_predictions.of_twin, twin_id),
+            twin_predictions.cards,
+        ),
+    ]
 
 
 class _TwinPage:
@@ -181,29 +205,7 @@ class _TwinPage:
         self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
         with frame.columns() as (wide, narrow):
             with wide:
-                self.orders = Region(
-                    "open work orders",
-                    lambda: visit.ask(work_orders.of_twin, self._id),
-                    partial(work_orders.twin_card, visit),
-                    _FIRST_ON_PHONES,
-                )
-                self.alarms = Region(
-                    "open alarms",
-                    lambda: visit.ask(alarms.of_twin, self._id),
-                    partial(alarms.twin_card, visit, self._id),
-                    _FIRST_ON_PHONES,
-                )
-                self.approvals = Region(
-                    "open approvals",
-                    lambda: visit.ask(approvals.open_on, self._id),
-                    partial(approvals.twin_card, self._id),
-                    _FIRST_ON_PHONES,
-                )
-                self.predictions = Region(
-                    "predictions",
-                    lambda: visit.ask(twin_predictions.of_twin, self._id),
-                    twin_predictions.cards,
-                )
+                self.notices = _notices(visit, self._id)
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
                 with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
@@ -250,7 +252,7 @@ class _TwinPage:
     async def keep_up(self) -> None:
         """Shows new updates, unless the user is looking at the past."""
         if self._slider.at_us is not None:
-            if self._twin and self._twin.private_series:  # an erasure also reaches the past
+            if self._twin and self._twin.private_series:  # expiry also reaches the past
                 private = self._twin.private_series
                 await self._values.keep_up()
                 if self._twin and self._twin.private_series != private:
@@ -264,7 +266,7 @@ class _TwinPage:
         if self._twin and _readings_of(self._twin) != readings:
             for chart in self._charts:
                 await chart.show(self._twin, None)
-            if self._main_key not in self._twin.values:  # it may have been erased
+            if self._main_key not in self._twin.values:  # it may have expired
                 self._end_proof()
         await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
         if self._twin and _marks_of_change(self._twin) != before:
@@ -295,6 +297,7 @@ class _TwinPage:
         twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
         if twin is None:
             return None, [], rights.NONE
+        await self._visit.reload_after_loss((twin.id, each.key) for each in twin.private_series)
         if twin.model != self._words.model:
             self._words = await self._visit.ask(vocabulary.of_model, twin.model)
         opened = await twin_contents.open_listed(self._visit, twin, files=False)

@@ -1,7 +1,7 @@
 """The card of one number or boolean of a twin: its value at the slider's time, and its chart."""
 
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
@@ -24,6 +24,7 @@ from twinledger.portal.explorer.pages import corrected, twin_contents
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
 from twinledger.portal.explorer.visit import Region, Visit
 
+_Figure: TypeAlias = tuple[Value | None, bool, PrivateSummary | None]
 _LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
 _ENOUGH: Final = 10
 """A chart opens on a period with at least so many readings, or else on all."""
@@ -110,15 +111,15 @@ class ValueChart:
         self._visit.remember(range=None, tz=None, **{"from": start, "to": end})
         await self._caption.reload()
 
-    async def _load_figure(self) -> tuple[Value | None, bool]:
+    async def _load_figure(self) -> _Figure:
         if self._words.model != self._model_id:
             self._words = await self._visit.ask(vocabulary.of_model, self._model_id)
-        return self._value, self._at_us is None
+        return self._value, self._at_us is None, self._private
 
-    def _draw_figure(self, answer: tuple[Value | None, bool]) -> None:
-        (value, present), name = answer, self._words.name(self.key)
-        if value is None and self._private and (self._private.gaps or not self._private.readable):
-            elements.figure(twin_contents.absence(self._private).capitalize(), name)
+    def _draw_figure(self, answer: _Figure) -> None:
+        (value, present, private), name = answer, self._words.name(self.key)
+        if value is None and private and (private.gaps or not private.readable):
+            elements.figure(twin_contents.absence(private).capitalize(), name)
             return
         if value is None:
             elements.figure("None yet", f"no {name} had been reported by this time")
@@ -133,6 +134,8 @@ class ValueChart:
             elements.authors(credit, value.origin.authors)
             claim = claims.of_value(self._visit, self._id, value, self._words)
             verifying.button(self._visit, claim, classes="button slight")
+        if present and private and (doubt := private.doubt(value)):
+            elements.line(f"This may not be the latest reading. {doubt}", "note attention")
 
     def _window(self) -> tuple[int | None, int | None]:
         if self._chosen:
@@ -198,11 +201,8 @@ class ValueChart:
 
     def _silence(self, plot: Plot) -> None:
         newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
-        if (
-            not gap_us
-            or (self._private and not self._private.readable)
-            or now_us - newest.time_us <= gap_us
-        ):
+        is_unknown = self._private and (not self._private.readable or self._private.doubt(newest))
+        if not gap_us or is_unknown or now_us - newest.time_us <= gap_us:
             return
         silence = f" No readings since {words.moment(newest.time_us)}."
         if now_us - newest.origin.block_time_us > gap_us:

@@ -18,13 +18,12 @@ from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.portal.explorer import claims, elements, verifying, words
 from twinledger.portal.explorer.dialogs import Dialog
-from twinledger.portal.explorer.editing.notes import kind_of
+from twinledger.portal.explorer.editing.notes import kind_of, reader_names
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.headers import PDF, PICTURES
 from twinledger.proofs.wording import operations, phrases
 from twinledger.twins.content.records import Content
-from twinledger.twins.private.collections import EVERY_MEMBER
 
 LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6
@@ -97,17 +96,10 @@ def audience(visit: Visit, record: Content) -> None:
             when = words.moment(record.erasure.block_time_us)
             elements.authors("erased by ", record.erasure.authors, f", {when}")
         else:
-            elements.text(_for_readers(record.readers))
+            elements.text(f"for {reader_names(record.readers)}")
         label = f"Holders of {words.key(record.path)}"
         ask = partial(_ask_holders, visit, record)
         elements.button("holders", ask, "button slight", aria_label=label)
-
-
-def _for_readers(readers: Sequence[str]) -> str:
-    names = ["all members" if it == EVERY_MEMBER else it.removeprefix("member:") for it in readers]
-    return (
-        f"for {phrases.listing([operations.subject_phrase(x) if ':' in x else x for x in names])}"
-    )
 
 
 def absence(series: PrivateSummary) -> str:
@@ -123,7 +115,7 @@ def series_audience(series: PrivateSummary) -> None:
     """Adds who may read a private series, for how long, and what a reader lacks of it."""
     if series.readers:
         kept = f", kept for {phrases.plural(series.keep_days, 'day')}" if series.keep_days else ""
-        elements.note(_for_readers(series.readers) + kept)
+        elements.note(f"for {reader_names(series.readers)}{kept}")
     if (series.readable or series.needs_extra) and series.gaps:
         with elements.details(phrases.plural(len(series.gaps), "gap")):
             for each in gaps.warnings(series.gaps[::-1]):

@@ -168,11 +168,14 @@ async def show(visit: Visit) -> None:
     keys = [each.key for each in choices.quantities]
     # An object that some twins have field by field would be a column with a warning.
     usual = [key for key in keys if not any(each.startswith(f"{key}/") for each in keys)]
-    await Region(
-        "twins",
-        lambda: visit.ask(_listing, chosen_terms(visit), sort, usual, after),
-        lambda listing: _draw(visit, listing),
-    ).reload()
+
+    async def load() -> _Listing:
+        listing = await visit.ask(_listing, chosen_terms(visit), sort, usual, after)
+        values = ((twin.id, it) for twin in listing.page.items for it in twin.values.values())
+        await visit.reload_after_loss((twin, it.key) for twin, it in values if it.segment_height)
+        return listing
+
+    await Region("twins", load, lambda listing: _draw(visit, listing)).reload()
 
 
 def _quantity_name(quantity: Quantity) -> str:

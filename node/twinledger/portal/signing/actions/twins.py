@@ -179,6 +179,9 @@ def record(
         return next(iter(writes), None)
 
     async def public(ledger: Ledger) -> Operation:
+        if privacy.copies:
+            detail = "copies is for private samples, and these would be public; name their readers"
+            raise LedgerError(Code.BAD_REQUEST, detail)
         ordered = await in_order_for_rules(session_of(ledger), twin_id, given, None)
         return operations.record(twin_id, ordered, expected_version=expected_version)
 
