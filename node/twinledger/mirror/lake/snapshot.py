@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from functools import cache, cached_property, partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from sqlalchemy import Connection
 
@@ -44,7 +44,7 @@ from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.private.days import SegmentEntry, find_day
+from twinledger.twins.private.days import find_day
 from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, SERIES_SHIFT
 from twinledger.twins.records import Origin
 
@@ -53,15 +53,6 @@ Slots = Iterable[int] | None
 
 _THREADS: Final = 2
 _LISTED_MAX: Final = 1_000
-
-
-class Arrival(NamedTuple):
-    """A segment, and the lake's version that took it in or noted it as missing."""
-
-    version: int
-    collection: str
-    day: int
-    entry: SegmentEntry
 
 
 class Snapshot:
@@ -242,14 +233,10 @@ class Snapshot:
                     result[day] = committed.segments - seen
         return {day: count for day, count in result.items() if count}
 
-    def arrivals(self, after_version: int) -> list[Arrival]:
-        """Returns the segments of the next versions, late ones too: about 1,000, or all."""
-        later = "FROM segments WHERE version > ?"
-        query = f"SELECT version {later} ORDER BY version LIMIT 1 OFFSET {_LISTED_MAX}"
-        last = self._manifest.value(query, after_version) or INT_MAX
-        query = f"SELECT version, collection, day, number, entry {later} AND version <= ?"
-        rows = sorted(self._manifest.run(query, after_version, last))
-        return [Arrival(it[0], it[1], it[2], SegmentEntry.decode(*it[3:])) for it in rows]
+    def arrivals(self, after_version: int) -> set[int]:
+        """Returns the heights of the segments that were taken in or missed after a version."""
+        query = "SELECT DISTINCT height FROM segments WHERE version > ?"
+        return {height for (height,) in self._manifest.run(query, after_version)}
 
     @cached_property
     def _database_height(self) -> int | None:
@@ -356,12 +343,6 @@ class Lake:
             snapshot = Snapshot(manifest, self._engine, connection, now_us)
             yield snapshot
             snapshot.check_again()
-
-    async def wait_beyond(self, version: int) -> int:
-        """Waits until the lake has a greater version, and returns that."""
-        while self.head.version <= version:
-            await self._changed.wait()
-        return self.head.version
 
     async def wait_for_height(self, height: int) -> None:
         """Waits until each segment up to a block is taken in, or noted as missing."""

@@ -98,6 +98,7 @@ class _Batch:
     events: str
     end: _Position
     complete: bool
+    awaited: live.Awaited
 
 
 @router.get(
@@ -163,7 +164,7 @@ class _Stream:
         """Returns the answer. A position that cannot be resumed is refused with a status."""
         if start is not None:
             await self._wait_beyond(start.cursor.height - 1, CATCHING_UP_S)
-        first = await self._read(start)
+        first = await self._read(start, live.NOTHING_AWAITED)
         headers = {"X-Accel-Buffering": "no"}  # or nginx would hold events back
         named = () if self.prefix else self.twin_ids
         notes = await self.api_request.ask(
@@ -184,10 +185,12 @@ class _Stream:
             if batch.complete:
                 await asyncio.sleep(_PAUSE_S)
                 silence_s = sent_s + HEARTBEAT_S - time.monotonic()
+                if batch.awaited.sent:  # no block announces a late segment
+                    silence_s = min(silence_s, _RETRY_S)
                 await self._wait_beyond(batch.end.cursor.height, silence_s)
             try:
-                previous, batch = batch.end, await self._read(batch.end)
-                if self.private and batch.end == previous and not batch.complete:
+                previous, batch = batch.end, await self._read(batch.end, batch.awaited)
+                if self.private and batch.end == previous and not (batch.complete or batch.events):
                     await asyncio.sleep(_RETRY_S)  # the lake is behind
             except LedgerError as error:
                 # Stay open while waiting helps: a browser never reconnects after a status of 503.
@@ -195,36 +198,40 @@ class _Stream:
                     yield f"event: failure\ndata: {json_text(body_of(error))}\n\n"
                     return
                 await asyncio.sleep(_RETRY_S)
-                batch = _Batch("", batch.end, complete=False)
+                batch = replace(batch, events="", complete=False)
 
     async def _wait_beyond(self, height: int, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self.api_request.mirror.follower.wait_beyond(height)
 
-    async def _read(self, position: _Position | None) -> _Batch:
+    async def _read(self, position: _Position | None, awaited: live.Awaited) -> _Batch:
         caught_up = self.api_request.mirror.follower.progress.lag == 0
-        return await self.api_request.ask(_batch, position, self, caught_up)
+        return await self.api_request.ask(_batch, position, awaited, self, caught_up)
 
 
-def _batch(view: View, position: _Position | None, stream: _Stream, caught_up: bool) -> _Batch:
+def _batch(
+    view: View, position: _Position | None, awaited: live.Awaited, stream: _Stream, caught_up: bool
+) -> _Batch:
     if position is not None and position.block is not None:
         chain.require_block(view, position.cursor.height, position.block, caught_up=caught_up)
     cursor = None if position is None else position.cursor
     batch = history.updates_after(view, cursor, twin_ids=stream.twin_ids, prefix=stream.prefix)
     private, end = list[live.PrivateUpdate](), batch.cursor
     if stream.private and cursor is not None:
-        private, end = live.after(view, stream.twin_ids, cursor, end)
+        private, end, awaited = live.after(view, stream.twin_ids, cursor, end, awaited)
     events = {
         at: UpdatesEvent(at, tuple(replace(each, cursor=at) for each in updates))
         for at, updates in groupby(batch.updates, _cursor_of)
         if at <= end
     }
-    for at, added in groupby(private, _cursor_of):
+    # A late update has the cursor that the stream has reached.
+    for at, added in groupby(private, lambda it: max(_cursor_of(it), cursor or end)):
         events[at] = replace(events.get(at, UpdatesEvent(at, ())), private=tuple(added))
     hashes = chain.hashes(view, {each.height for each in (end, *events)})
     texts = (_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events))
-    return _Batch("".join(texts), _Position.of(end, hashes), batch.complete and end == batch.cursor)
+    is_complete = batch.complete and end == batch.cursor and not awaited.due
+    return _Batch("".join(texts), _Position.of(end, hashes), is_complete, awaited)
 
 
 def _cursor_of(update: TwinUpdate | live.PrivateUpdate) -> Cursor:

@@ -61,7 +61,7 @@ def test_values_keep_their_types_and_their_origin_also_through_a_seal(site, owne
         with kept.snapshot() as it:
             assert (it.height, it.pending(site.at.collection)) == (site.height, {})
             assert it.origin(site.a, T, 3).height == height
-            assert [each.entry.number for each in it.arrivals(0)] == [1, 2, 3]
+            assert it.arrivals(0) == {height - 2, height - 1, height}
     assert owner.lake.folder.stat().st_mode & 0o777 == 0o700
 
 

@@ -1,42 +1,45 @@
-"""What new blocks added to the private series of some twins, for live streams."""
+"""The new and the late samples of some twins' private series, for live streams."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from functools import cache, lru_cache
+from typing import Any, Final, NamedTuple
 
 from twinledger.client import Cursor
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import values
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.bindings import Bound
-from twinledger.mirror.reading.sql.periods import ALWAYS
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
-from twinledger.proofs.series.gaps import Gap
+from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.twins.private.keys import SERIES_SHIFT
 from twinledger.twins.records import Origin
 
 ROWS_MAX = 200_000
 """The most samples, and the most corrections, of one batch and so of one block."""
+_AWAITED_MAX: Final = 256
 _TOO_MANY: Final = "one block has too many private samples of these twins; watch fewer"
 
 
 @dataclass(frozen=True, slots=True)
 class PrivateUpdate:
-    """What one transaction added to a private series.
+    """The samples or corrections that one transaction added to a private series.
 
     Attributes:
         times_us: The times of the new samples.
         values: Their values, as they were recorded.
-        gaps: Its parts that were refused or have not arrived. The stream never sends them later.
+        gaps: Its parts that were refused or have not arrived. The latter may follow.
     """
 
     twin_id: str
@@ -50,6 +53,23 @@ class PrivateUpdate:
     def to_json(self) -> Any:
         """Returns its JSON form, in which the values keep their types."""
         return record_to_json(self, values=value_to_json(self.values))
+
+
+class Awaited(NamedTuple):
+    """The transactions of which a stream has reported a part as missing.
+
+    Attributes:
+        sent: The leaves and the corrections that it has sent of each.
+        due: Those of which the lake has got more.
+        version: The lake's version up to which `due` is complete.
+    """
+
+    sent: Mapping[Cursor, set[Hashable]] = {}
+    due: tuple[Cursor, ...] = ()
+    version: int = 0
+
+
+NOTHING_AWAITED: Final = Awaited()
 
 
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
@@ -74,9 +94,15 @@ def _require_lake(view: View, series: Sequence[Bound]) -> None:
 
 
 def after(
-    view: View, twin_ids: Sequence[str], start: Cursor, end: Cursor
-) -> tuple[list[PrivateUpdate], Cursor]:
+    view: View,
+    twin_ids: Sequence[str],
+    start: Cursor,
+    end: Cursor,
+    awaited: Awaited = NOTHING_AWAITED,
+) -> tuple[list[PrivateUpdate], Cursor, Awaited]:
     """Returns the updates after one cursor up to another, or up to an earlier one, and that cursor.
+
+    If an awaited part has arrived, it returns only that, with `start`.
 
     Raises:
         LedgerError: ANSWER_TOO_LARGE or MISSING_EXTRA.
@@ -84,45 +110,118 @@ def after(
     every = [it for each in {*twin_ids} for it in bindings.of_twin(view, each)]
     _require_lake(view, every)
     if not (series := [each for each in every if each.readable]):
-        return [], end
-    previous = start.height if start.index == WHOLE_BLOCK else start.height - 1
-    height = min(end.height, view.lake.height)
-    if height <= previous:
-        return [], start
-    while (updates := _of_blocks(view.at(height), series, previous)) is None:
-        if (height := (previous + height) // 2) == previous:
+        return [], end, NOTHING_AWAITED
+    if view.lake.height < start.height:
+        return [], start, awaited
+    heights = view.lake.arrivals(awaited.version) if awaited.sent else set()
+    due = sorted(it for it in awaited.sent if it.height in heights or it in awaited.due)
+    batch = _Batch(view, series, awaited)
+    if due:
+        batch.add_late(due[0], end := start)
+    else:
+        end = max(start, min(end, Cursor(view.lake.height, WHOLE_BLOCK)))
+        while start < end and not batch.add(start, end):
+            if (height := (_last_whole(start) + end.height) // 2) == _last_whole(start):
+                raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
+            end = Cursor(height, WHOLE_BLOCK)
+    return batch.updates(), end, Awaited(batch.awaited(), (*due[1:],), view.lake.version)
+
+
+def _last_whole(cursor: Cursor) -> int:
+    """Returns the last block of which nothing follows a cursor."""
+    return cursor.height - (cursor.index != WHOLE_BLOCK)
+
+
+@lru_cache(_AWAITED_MAX)
+def _cursor_of(origin: Origin) -> Cursor:
+    return Cursor(origin.height, origin.index)
+
+
+class _Batch:
+    """Collects updates, without the parts that a stream has sent."""
+
+    def __init__(self, view: View, series: list[Bound], awaited: Awaited) -> None:
+        self._view, self._series = view, {each.number: each for each in series}
+        self._earlier, self._missing = awaited.sent, set(awaited.sent)
+        self._sent = defaultdict[Cursor, set[Hashable]](set)
+        self._updates: dict[tuple[Cursor, int], PrivateUpdate] = {}
+
+    def add(self, start: Cursor, end: Cursor) -> bool:
+        """Adds all after one cursor up to another, unless that is too much; returns if it did."""
+        view, series = self._view.at(end.height), [*self._series.values()]
+        previous = _last_whole(start)
+        rows = log.recorded_after(view, series, previous, ROWS_MAX + 1)
+        changed = changes.newest(view, series, ALWAYS, None, ROWS_MAX + 1, after_height=previous)
+        if max(len(rows), len(changed)) > ROWS_MAX:
+            return False
+        for row in rows:
+            origin = view.lake.origin(row.slot, row.time_us, row.segment)
+            leaf = row.slot, row.time_us // HOUR_US, row.segment
+            if start < _cursor_of(origin) <= end and self._is_new(origin, leaf):
+                own = self._update(self._series[row.slot >> SERIES_SHIFT], origin)
+                own.times_us.append(row.time_us)
+                own.values.append(values.sample_of(row.number, row.json))
+        for position, each in reversed(changed):
+            if start < _cursor_of(each.origin) <= end:
+                self._add_correction(position, each)
+        for bound, origin, gap in gaps.omitted(view, series, range(previous + 1, end.height + 1)):
+            if start < _cursor_of(origin) <= end:
+                self._update(bound, origin).gaps.append(gap)
+                if gap.kind is GapKind.MISSING:
+                    self._missing.add(_cursor_of(origin))
+        return True
+
+    def add_late(self, at: Cursor, reached: Cursor) -> None:
+        """Adds the late parts of a transaction, and the corrections that had not met them."""
+        self._missing.remove(at)
+        before = Cursor(at.height, at.index - 1) if at.index else Cursor(at.height - 1, WHOLE_BLOCK)
+        if not self.add(before, at):
             raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
-    end = min(end, Cursor(height, WHOLE_BLOCK))
-    return [it for it in updates if start < Cursor(it.origin.height, it.origin.index) <= end], end
+        late = {(t, number) for (_, number), it in self._updates.items() for t in it.times_us}
+        if not late:
+            return
+        period, series = Period(min(late)[0], max(late)[0] + 1), self._series.values()
+        changed = changes.newest(
+            self._view, series, period, None, ROWS_MAX + 1, after_height=at.height - 1
+        )
+        if len(changed) > ROWS_MAX:
+            raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
+        for position, it in reversed(changed):
+            is_of_late = it.target_height == at.height and (it.time_us, it.series.number) in late
+            if is_of_late and at < _cursor_of(it.origin) <= reached:
+                self._add_correction(position, it)
 
+    def updates(self) -> list[PrivateUpdate]:
+        """Returns them in order, each with the doubts about its days."""
+        doubted = cache(lambda number: gaps.doubted_days(self._view, self._series[number]))
+        for (_, number), own in self._updates.items():
+            if doubted(number):
+                times_us = (*own.times_us, *(each.time_us for each in own.corrections))
+                days = {each // DAY_US for each in times_us}
+                own.gaps.extend(it for it in doubted(number) if it.from_us // DAY_US in days)
+        return [self._updates[key] for key in sorted(self._updates)]
 
-def _of_blocks(view: View, series: list[Bound], previous: int) -> list[PrivateUpdate] | None:
-    """Returns the updates after a height and up to the view's; None if they are too many."""
-    rows = log.recorded_after(view, series, previous, ROWS_MAX + 1)
-    changed = changes.newest(view, series, ALWAYS, None, ROWS_MAX + 1, after_height=previous)
-    if max(len(rows), len(changed)) > ROWS_MAX:
-        return None
-    by_number, updates = {it.number: it for it in series}, dict[tuple[int, ...], PrivateUpdate]()
+    def awaited(self) -> dict[Cursor, set[Hashable]]:
+        """Returns the parts that are sent of the newest transactions that still lack some."""
+        result, room = {}, ROWS_MAX
+        for at in sorted(self._missing, reverse=True)[:_AWAITED_MAX]:
+            sent = self._sent[at].union(self._earlier.get(at, ()))
+            if (room := room - len(sent)) >= 0:
+                result[at] = sent
+        return result
 
-    def update(bound: Bound, origin: Origin) -> PrivateUpdate:
-        if (key := (origin.height, origin.index, bound.number)) not in updates:
-            updates[key] = PrivateUpdate(
-                bound.twin_id, bound.key.removeprefix(SERIES_PREFIX), origin
-            )
-        return updates[key]
+    def _add_correction(self, position: Hashable, it: changes.Correction) -> None:
+        if self._is_new(it.origin, position):
+            own = self._update(it.series, it.origin)
+            own.corrections.append(corrections.of_private(self._view, it))
 
-    for row in rows:
-        origin = view.lake.origin(row.slot, row.time_us, row.segment)
-        own = update(by_number[row.slot >> SERIES_SHIFT], origin)
-        own.times_us.append(row.time_us)
-        own.values.append(values.sample_of(row.number, row.json))
-    for _, each in reversed(changed):
-        update(each.series, each.origin).corrections.append(corrections.of_private(view, each))
-    for bound, origin, gap in gaps.omitted(view, series, range(previous + 1, view.height + 1)):
-        update(bound, origin).gaps.append(gap)
-    doubted = {it: gaps.doubted_days(view, by_number[it]) for it in {key[2] for key in updates}}
-    for (*_, number), own in updates.items():
-        if doubted[number]:
-            days = {it // DAY_US for it in (*own.times_us, *(c.time_us for c in own.corrections))}
-            own.gaps.extend(it for it in doubted[number] if it.from_us // DAY_US in days)
-    return [updates[key] for key in sorted(updates)]
+    def _is_new(self, origin: Origin, part: Hashable) -> bool:
+        """Notes a part as sent, and returns whether no earlier batch had it."""
+        self._sent[at := _cursor_of(origin)].add(part)
+        return part not in self._earlier.get(at, ())
+
+    def _update(self, bound: Bound, origin: Origin) -> PrivateUpdate:
+        if (key := (_cursor_of(origin), bound.number)) not in self._updates:
+            name = bound.key.removeprefix(SERIES_PREFIX)
+            self._updates[key] = PrivateUpdate(bound.twin_id, name, origin)
+        return self._updates[key]

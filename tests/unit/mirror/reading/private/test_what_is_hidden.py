@@ -22,6 +22,7 @@ from twinledger.portal.public.choosing import choose
 from twinledger.portal.public.content import public_content
 from twinledger.portal.public.settings import Publication, PublicSettings
 from twinledger.queries.updates import WHOLE_BLOCK
+from twinledger.segments.files import SegmentFile
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.series.corrections import SampleChange
@@ -153,7 +154,7 @@ def test_every_answer_names_the_author_of_a_missing_segment(site):
         site.ask(twins.page, sort="level"),
     ):
         assert "utility/admin sent is missing" in " ".join(answer.warnings)
-    (update,), _ = site.ask(live.after, ["tank"], start, Cursor(site.height, WHOLE_BLOCK))
+    (update,), *_ = site.ask(live.after, ["tank"], start, Cursor(site.height, WHOLE_BLOCK))
     assert kinds(update) == ["missing"]
 
 
@@ -164,12 +165,34 @@ def test_a_stream_waits_for_the_lake_and_sends_each_sample_once(site, monkeypatc
     start, end = Cursor(0, WHOLE_BLOCK), Cursor(site.height, WHOLE_BLOCK)
     assert site.ask(live.after, ["tank"], start, end)[1].height == site.height - 2
     site.kept.catch_up()
-    assert site.ask(live.after, ["tank"], start, end, by=OTHER) == ([], end)
+    assert site.ask(live.after, ["tank"], start, end, by=OTHER)[:2] == ([], end)
     seen = []
     while start < end:
-        updates, start = site.ask(live.after, ["tank"], start, end)
+        updates, start, _ = site.ask(live.after, ["tank"], start, end)
         seen += [each.values or each.corrections[0].new for each in updates]
     assert seen == [[77.0, 88.0], [99.0], 66.0]
+
+
+def test_a_stream_sends_late_parts_once_and_then_their_corrections(site):
+    tank, vat = site.slot("tank"), site.bind("vat")
+    cursor, awaited = Cursor(site.height, WHOLE_BLOCK), live.NOTHING_AWAITED
+
+    def sent():
+        nonlocal cursor, awaited
+        site.kept.catch_up(2_000_000)
+        end = Cursor(site.height, WHOLE_BLOCK)
+        updates, cursor, awaited = site.ask(live.after, ["tank", "vat"], cursor, end, awaited)
+        return [it.values + [c.new for c in it.corrections] + kinds(it) for it in updates]
+
+    root = site.files.record({tank: [(T0 + 5, 1.0)], vat: [(T0 + 5, 2.0)]})
+    site.kept.copies[root] = None
+    site.files.correct(vat, SampleChange(T0 + 5, 2.0, 2.5))
+    assert [sent(), sent()] == [[["missing"], ["missing"]], []]
+    site.kept.copies[root] = b"".join(SegmentFile.of(site.files.raw[root], root).without([vat]))
+    assert sent() == [[1.0], ["missing"]]
+    site.kept.copies.clear()
+    site.files.correct(vat, SampleChange(T0 + 5, 2.5, 3.0))
+    assert [sent(), sent(), sent(), awaited.sent] == [[[2.0], [2.5]], [[3.0]], [], {}]
 
 
 def test_trials_and_publications_say_that_a_series_is_private(site):
@@ -233,7 +256,7 @@ def test_many_old_gaps_hide_no_new_one(site, monkeypatch):
     assert site.ask(samples.page, "tank", "level").gaps[-1].to_us > T0 + DAY_US
     assert "vat: Data" in str(site.ask(ranking.rank, "level").warnings)
     ends = (Cursor(site.height - each, WHOLE_BLOCK) for each in (1, 0))
-    (update,), _ = site.ask(live.after, ["tank"], *ends)
+    (update,), *_ = site.ask(live.after, ["tank"], *ends)
     assert update.gaps[0].from_us == T0 + DAY_US
 
 
