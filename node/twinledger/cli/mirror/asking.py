@@ -55,7 +55,7 @@ class MirrorReader:
             if view.has_private_series:
                 member = self._lake_head().member or member_of(self.identity)
                 access = LakeAccess(member, partial(self._open_lake, stack), not missing_library())
-                view = replace(view, lake_access=access)
+                view = View.open(snapshot, self.identity, view.visibility.time_us, access)
             answer = query(view, *args, **kwargs)
         if not wants_json():  # there they are a part of the answer
             warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))

@@ -132,11 +132,10 @@ class Database:
     ) -> None:
         deadline = None if time_limit_s is None else time.monotonic() + time_limit_s
         if self.path is None:
-            limit_ms = 0 if time_limit_s is None else max(1, round(time_limit_s * 1000))
-            connection.exec_driver_sql(
-                "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY;"
-                f"{_setting(connection, 'LOCAL', limit_ms)}; SELECT 1"
-            )
+            driver = driver_of(connection)  # its last reader may have had cursors of its own
+            driver.cursor_factory = psycopg.Cursor
+            driver.server_cursor_factory = psycopg.ServerCursor
+            _begin_on_server(connection, time_limit_s)
         else:
             connection.exec_driver_sql("BEGIN")
             connection.exec_driver_sql("PRAGMA schema_version").all()  # takes the snapshot
@@ -260,6 +259,24 @@ def driver_of(connection: Connection) -> Any:
 def is_sqlite(connection: Connection) -> bool:
     """Returns whether a connection is to SQLite, and not to PostgreSQL."""
     return connection.dialect.name == "sqlite"
+
+
+@contextmanager
+def between_snapshots(connection: Connection) -> Iterator[None]:
+    """Ends a reader's snapshot of PostgreSQL, and afterwards begins one with the same deadline."""
+    driver_of(connection).rollback()
+    yield
+    driver_of(connection).rollback()
+    deadline = connection.get_execution_options().get("deadline")
+    _begin_on_server(connection, None if deadline is None else deadline - time.monotonic())
+
+
+def _begin_on_server(connection: Connection, time_limit_s: float | None) -> None:
+    limit_ms = 0 if time_limit_s is None else max(1, round(time_limit_s * 1000))
+    connection.exec_driver_sql(
+        "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY;"
+        f"{_setting(connection, 'LOCAL', limit_ms)}; SELECT 1"
+    )
 
 
 def _setting(connection: Connection, scope: str, statement_limit_ms: int) -> str:

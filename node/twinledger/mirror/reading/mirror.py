@@ -17,6 +17,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.snapshot import Snapshot
+from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import LakeAccess, View
 
@@ -127,6 +128,8 @@ class Mirror:
                 opening = partial(self._open_lake, loop, stack)
                 lake = LakeAccess(self.member, opening, not missing_library())
                 view = View.open(connection, identity, self.now_us(), lake)
+                if view.has_private_series and self.follower.lake.folder.exists():
+                    hidden_parameters.hide(connection)  # they may come from an earlier answer
                 return query(view if height is None else view.at(height), *args, **kwargs)
 
         turn = await self._threads.take(identity)

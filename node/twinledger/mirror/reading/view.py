@@ -13,6 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import SnapshotState, StoredState
 from twinledger.mirror.lake.snapshot import Snapshot
+from twinledger.mirror.reading import hidden_parameters
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
@@ -84,13 +85,15 @@ class View:
         now_us: int,
         lake_access: LakeAccess | None = None,
     ) -> Self:
-        """Returns an identity's view of the newest height.
+        """Returns an identity's view of the newest height. With a lake, read nothing before it.
 
         Raises:
             LedgerError: MIRROR_NOT_READY, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
                 IDENTITY_NOT_VALID.
         """
         position = connection.execute(_POSITION).first()
+        if position and position[-1] and lake_access and hidden_parameters.prepare(connection):
+            position = connection.execute(_POSITION).first()
         if position is None:
             raise LedgerError(Code.MIRROR_NOT_READY)
         height, history_from, block_time_us, has_private = position
@@ -123,6 +126,7 @@ class View:
         """The mirror's private samples, with no regard to rights. It is opened on first use."""
         if self.lake_access is None:
             raise LedgerError(Code.INTERNAL, "this view has no private samples")
+        hidden_parameters.require_hidden(self.connection)
         return self.once(Snapshot, partial(self.lake_access.open, self))
 
     @property

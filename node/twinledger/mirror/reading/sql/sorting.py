@@ -259,7 +259,7 @@ class _Search:
         """Yields queries for sort keys and ids, which include those of one kind."""
         selection, view = self.selection, self.selection.view
         sources = typed_lookups.in_use(view, path)
-        if not any(kind in kinds for kinds in sources.values()):
+        if not any(kind in kinds for kinds in typed_lookups.stored(view, path).values()):
             return
         if (narrowest := selection.narrowest(FEW_TO_SORT)) is not None:
             twin = alias(schema.twins, "by_value")

@@ -1,6 +1,7 @@
 """SQL over `typed_values`, which has the newest values of all twins in a form to compare.
 
-The last samples of private series are compared in Python. The database gets only the twins' ids.
+The last samples of private series are compared in Python. The database gets only the twins' ids,
+which `hidden_parameters` keeps out of its log.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -105,16 +106,18 @@ def is_public(view: View, twin_id: Sql, source: Source) -> Sql:
 
 def stored(view: View, path: str) -> dict[Source, list[Kind]]:
     """Returns the sources of a path that have rows, each with their kinds. It ignores rights."""
+    return {each: kinds for each in sources_of(path) if (kinds := _stored_kinds(view, each))}
 
-    def kinds(source: Source) -> list[Kind]:
+
+def _stored_kinds(view: View, source: Source) -> list[Kind]:
+    def load() -> list[Kind]:
         result, start = list[Kind](), ""
         while row := bulk.first_row(view.connection, _NEXT_KIND, (*source, start)):
             result.append(Kind(row[0][0]))
             start = result[-1].end
         return result
 
-    every = {each: view.once(each, partial(kinds, each)) for each in sources_of(path)}
-    return {source: used for source, used in every.items() if used}
+    return view.once(source, load)
 
 
 def is_split(view: View, path: str) -> bool:
@@ -148,6 +151,7 @@ def greatest(
         if not view.visibility.whole:
             lookup = case((rights.reads(view, twin_id, source.key), lookup))
         if latest.items(view, source.key):
+            lookup = lookup if _stored_kinds(view, source) else null()  # and so has no operand
             known = (
                 (twin_id.in_(listed_ids(view, ids)), it) for it, ids in private(source).items()
             )
@@ -293,7 +297,8 @@ def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
     """Yields queries by index for all twins that meet a predicate which needs a value, and more."""
     table, (path, comparisons, negated) = alias(schema.typed_values, "indexed"), predicate
     ids = select(table.c.twin_id)
-    for source, kinds in in_use(view, path).items():
+    for source in in_use(view, path):
+        kinds = _stored_kinds(view, source)
         if private_items(view, source):
             wanted = int(bool(comparisons) and not negated)
             yield listed_ids(view, _verdicts(view, comparisons, source).get(wanted, []))
