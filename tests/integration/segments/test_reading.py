@@ -93,6 +93,17 @@ def causes(gaps):
     return {(it.kind, it.author, it.code) for it in gaps}
 
 
+def test_a_twin_rebuilt_without_a_hidden_series_has_the_true_numbers(ledger, ward):
+    twin = ward.twins[0]
+    ward.client.submit(operations.bind_series(twin, ["weight"], READERS))
+    ward.client.access.grant(twin, "member:insurer", [Permission.READ], path="telemetry/weight")
+    access = {"profile": ledger._profile, "identity": ledger.identity("insurer/clerk")}
+    with connect_sync(verify=False, **access) as clerk:
+        clerk.linearize()
+        (series,) = clerk.twins.get(twin, device_time=True).private_series
+    assert (series.name, series.number) == ("weight", 1)
+
+
 def test_verified_and_plain_readers_get_samples_totals_and_the_latest_value(ward, reader, plain):
     height = ward.add((1, 60), (2.5, 70)).height
     ward.add((2.75, 80))

@@ -109,7 +109,7 @@ class Past:
         if twin is None:
             detail = f"every update of {twin_id} is dated after {time_text(time_us)}"
             raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
-        return twin
+        return await self._renumbered(twin)
 
     async def _at_height(self, twin_id: str, height: int) -> Twin:
         fold = partial(rebuilding.ByBlockTime, names.twin_id(twin_id))
@@ -117,7 +117,17 @@ class Past:
         if twin is None:
             detail = f"{twin_id} was created {created}, after height {height}"
             raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
-        return replace(twin, height=height)
+        return await self._renumbered(replace(twin, height=height))
+
+    async def _renumbered(self, twin: Twin) -> Twin:
+        """Gives private series their lasting numbers: a fold has not counted the hidden ones."""
+        if not (twin.partial and twin.private_series):
+            return twin
+        present = await self.reads.twin(twin.id, None)
+        numbers = {each.name: each.number for each in present.private_series}
+        readable = [each for each in twin.private_series if each.name in numbers]
+        series = [replace(each, number=numbers[each.name]) for each in readable]
+        return replace(twin, private_series=tuple(series))
 
     async def _rebuild(
         self,
