@@ -45,7 +45,7 @@ CREATE TABLE omissions (collection, day, segment, author, code, first_key, last_
 CREATE INDEX omissions_by_segment ON omissions (collection, day, segment);
 CREATE TABLE files (
     id INTEGER PRIMARY KEY, kind, collection, day, last_day, run, part, rows, size, checksums,
-    first_slot, last_slot, first_us, last_us, last_height, is_summed
+    first_slot, last_slot, first_us, last_us, first_height, last_height, is_summed
 );
 CREATE INDEX files_by_day ON files (kind, day, collection, last_slot, first_slot);
 CREATE INDEX files_by_height ON files (kind, last_height);
@@ -130,6 +130,7 @@ class File(NamedTuple):
     last_slot: int = 0
     first_us: int = 0
     last_us: int = 0
+    first_height: int = 0
     last_height: int = 0
     is_summed: bool = True
 

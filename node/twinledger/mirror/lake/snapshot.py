@@ -103,9 +103,10 @@ class Snapshot:
         *,
         after_height: int = 0,
         height: int = INT_MAX,
+        recorded_by: int = INT_MAX,
         as_recorded: bool = False,
     ) -> str:
-        """Returns the samples recorded after one height, as they were at another.
+        """Returns the samples recorded between two heights, as they were at `height`.
 
         The columns are slot, time_us, segment, position, height, type, number, text, json and
         corrected_height. The first four identify a sample, and order those of equal times. The
@@ -113,7 +114,8 @@ class Snapshot:
         """
         wanted = _ascending(slots)
         files = self._files(Kind.SAMPLES, wanted, from_us, to_us, after_height)
-        period = _within(from_us, to_us, after_height, height)
+        files = [each for each in files if each.first_height <= min(height, recorded_by)]
+        period = _within(from_us, to_us, after_height, min(height, recorded_by))
         recorded = self._scan(Kind.SAMPLES, files, wanted, period)
         if as_recorded or not self._files(Kind.CORRECTIONS, wanted, from_us, to_us, after_height):
             return statements.corrected(recorded, None)
@@ -156,6 +158,14 @@ class Snapshot:
             self._scan(Kind.TOTALS, statements.widest(totals), wanted),
             self._scan(Kind.SAMPLES, fresh, wanted),
         )
+
+    def days(self, slots: Sequence[int], from_us: int, to_us: int) -> range:
+        """Returns the days of a period, from the first to the last that may have some slots."""
+        query = """SELECT day FROM files WHERE kind = ? AND day BETWEEN ? AND ?
+            AND last_slot >= ? AND first_slot <= ? ORDER BY day {} LIMIT 1"""
+        near = Kind.SAMPLES, from_us // DAY_US, (to_us - 1) // DAY_US, min(slots), max(slots)
+        first, last = (self._manifest.value(query.format(it), *near) for it in ("ASC", "DESC"))
+        return range(0) if first is None else range(first, last + 1)
 
     def origin(self, slot: int, time_us: int, segment: int) -> Origin:
         """Returns the authors and the transaction of a sample or a correction."""
@@ -272,6 +282,8 @@ class Snapshot:
     def _select(
         self, kind: Kind, slots: list[int] | None, condition: str, *parameters: int
     ) -> list[File]:
+        if slots == []:
+            return []
         # A correction can be in a later binding of its sample's series.
         mask = -1 << SERIES_SHIFT if kind is Kind.CORRECTIONS else -1
         if slots:

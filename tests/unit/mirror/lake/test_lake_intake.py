@@ -2,6 +2,8 @@
 
 import copy
 import random
+import subprocess
+import sys
 from concurrent.futures import Future
 from hashlib import sha256
 from itertools import groupby
@@ -301,3 +303,28 @@ def test_damage_during_a_read_reaches_no_answer_and_no_merge(site, owner):
         next(tables, None)
     owner.catch_up()
     assert owner.values() == [1.0]
+
+
+def test_a_seal_reads_only_a_few_runs_at_once(site, owner, monkeypatch):
+    for value in range(4):
+        site.record({site.a: [(T, value)]})
+        owner.catch_up()
+    counts, merged = [], store.merged
+
+    def counting(runs):
+        counts.append(len(runs := [*runs]))
+        return merged(runs)
+
+    monkeypatch.setattr(compaction, "_RUNS_MAX", 2)
+    monkeypatch.setattr(store, "merged", counting)
+    owner.seal_now()
+    assert (max(counts), site.seals[-1].segments, owner.values()) == (2, 4, [0, 1, 2, 3])
+
+
+def test_the_writer_s_process_makes_its_first_column_without_pandas():
+    program = """from twinledger.mirror.lake.keeping import process as it
+it._Mirror = it.socket_to_mirror = lambda *_: None
+it._keep = lambda _: print(len(it.pa.repeat(1, 3)), "pandas" in it.sys.modules, flush=True)
+it.main()"""
+    child = subprocess.run([sys.executable, "-c", program], capture_output=True, check=False)
+    assert child.stdout == b"3 False\n"

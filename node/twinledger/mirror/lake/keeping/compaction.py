@@ -10,7 +10,8 @@ from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import DayId, File, Kind
 
 _FACTOR: Final = 8
-_RUNS_MAX: Final = 32
+_RUNS_MAX: Final = 16
+"""Each run that a merge or a seal reads takes about 10 MB."""
 _SMALL_ROWS: Final = 1 << 12
 _QUICK_ROWS: Final = 1 << 20
 
@@ -31,10 +32,17 @@ def compact(work: Work, at: DayId) -> None:
         work.changed.add(at)
 
 
+def limit_runs(work: Work, at: DayId) -> None:
+    """Merges a day's smallest runs until all can be read together. They pile up in a long job."""
+    while len(runs := sorted(_free_runs(work, at), key=_rows)) > _RUNS_MAX:
+        _merge(work, at, [file for run in runs[: -_RUNS_MAX // 2][:_RUNS_MAX] for file in run])
+
+
 def settle(work: Work, at: DayId) -> None:
     """Leaves a quiet day with one run, or with two if few samples came after a large one."""
+    limit_runs(work, at)
     _sum(work, at)
-    runs = sorted(_free_runs(work, at), key=_rows)[:_RUNS_MAX]
+    runs = sorted(_free_runs(work, at), key=_rows)
     if runs and _rows(runs[-1]) > max(_FACTOR * sum(map(_rows, runs[:-1])), _QUICK_ROWS):
         runs.pop()
     if len(runs) > 1:

@@ -14,7 +14,7 @@ from twinledger.mirror.database.values import sample_of, value_of
 from twinledger.mirror.lake.keeping.rows import ORDER, table_of
 from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import DayId, File, Kind
+from twinledger.mirror.lake.manifest import OF_DAY, DayId, File, Kind
 from twinledger.mirror.lake.statements import TARGET, among, corrected, summed, widest
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.keys import SERIES_SHIFT
@@ -144,6 +144,8 @@ def totals_with(store: Store, at: DayId) -> list[File]:
 def sum_span(store: Store, start: DayId, span: int) -> None:
     """Writes the totals of a span of days, unless one run has them already."""
     last = start.day + span - 1
+    if store.manifest.files(f"kind = ? AND {OF_DAY} AND last_day = ?", Kind.TOTALS, *start, last):
+        return
     condition = "kind = ? AND collection = ? AND day BETWEEN ? AND ? AND last_day <= ?"
     files = widest(store.manifest.files(condition, Kind.TOTALS, *start, last, last))
     if len({each.run for each in files}) > 1:

@@ -183,9 +183,9 @@ class Keeper:
                     compaction.sum_spans(work, at)
                     del self._changed_us[at]
         delays_us = [it.delay_us for (_, day), it in work.failures.items() if day == at]
-        if is_open or delays_us or at in self._changed_us:
+        if is_open or delays_us:
             return work.now_us + min([_REVISIT_US, *delays_us])
-        return None
+        return self._changed_us[at] + QUIET_US if at in self._changed_us else None
 
     def _tell(self) -> None:
         work, began_s, head = self.work, time.monotonic(), self._manifest.head

@@ -68,6 +68,15 @@ class _Mirror:
             os._exit(0)
 
 
+class WithoutPandas:
+    """Hides pandas, which pyarrow would load in vain. With None in `sys.modules`, pyarrow fails."""
+
+    def find_spec(self, name: str, *_: object) -> None:
+        """Leaves any other module to the next finder."""
+        if name == "pandas":
+            raise ModuleNotFoundError(name=name)
+
+
 def _keep(mirror: _Mirror) -> NoReturn:
     url, folder, identity = mirror.start
     with lake_errors(folder):
@@ -87,7 +96,7 @@ def main() -> None:
     mirror = _Mirror(socket_to_mirror())
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     pa.set_cpu_count(1)
-    sys.modules["pandas"] = None  # type: ignore[assignment]  # pyarrow would load it in vain
+    sys.meta_path.insert(0, WithoutPandas())
     try:
         _keep(mirror)
     except Exception as error:  # noqa: BLE001 - its traceback might quote a sample

@@ -17,6 +17,7 @@ import pyarrow as pa
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.lake.keeping.compaction import limit_runs
 from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, is_hidden
 from twinledger.mirror.lake.keeping.rows import leaves_of, pc
 from twinledger.mirror.lake.keeping.work import Work
@@ -86,6 +87,7 @@ def own_leaves(
     work: Work, at: DayId, segments: int, hidden: set[int], missing: Iterable[Omission] = ()
 ) -> Iterator[Iterator[Leaf]]:
     """Yields the leaves of a seal of the lake as it is now, as if some parts were missing."""
+    limit_runs(work, at)
     store, omissions = work.store, list(missing)
     ranges, own = by_segment(omissions), _own_omissions(work, at, segments, hidden)
     omissions += [each for each in own if not _covers(ranges, each)]

@@ -114,7 +114,7 @@ class Store:
         platform.sync_directory(path.parent)
         file = file._replace(rows=rows, size=path.stat().st_size, checksums=checksums(path, parts))
         file = file._replace(first_slot=min(slots), last_slot=max(slots), last_height=max(heights))
-        return file._replace(first_us=min(times), last_us=max(times))
+        return file._replace(first_us=min(times), last_us=max(times), first_height=min(heights))
 
     def _create(self, name: str) -> Path:
         path = self.folder / name

@@ -97,7 +97,7 @@ def overtaken(view: View, twin_id: str, key: str, period: Period) -> Iterator[tu
 def _later_versions(view: View, twin_id: str, key: str, time_us: int) -> Iterator[int]:
     """Yields versions that recorded a later time, among them the least."""
     if log := Log.of(view, twin_id, key):
-        yield from (ARRIVALS + each for each in log.heights(Period.of(time_us + 1, None)))
+        yield from (ARRIVALS + each for each in log.first_heights(Period.of(time_us + 1, None)))
     rows = Rows.logged(view, key)
     column = rows.table.c
     later = rows.of(twin_id, column.version).where(column.time_us > time_us)

@@ -14,7 +14,7 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.reading.answers import Reporters
 from twinledger.mirror.reading.sql.bindings import Bound, slots_of
 from twinledger.mirror.reading.sql.counters import CONTEXT
-from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.private.keys import SERIES_SHIFT
 from twinledger.twins.series.totals import CALENDAR_END_US
@@ -26,6 +26,7 @@ SERIES: Final = f"slot >> {SERIES_SHIFT}"
 ORDER: Final = ("time_us", "slot", "segment", "position")
 RECENCY: Final = "(time_us::HUGEINT << 64) + ((slot & 8191) << 50 | segment << 24 | position)"
 """One number that orders the samples of a series as `ORDER` does."""
+_WIDENING: Final = 4
 _CHANGES_MAX: Final = 500_000
 _REPORTS_EXAMINED: Final = 10_000
 _ALL_REPORTS_EXAMINED: Final = 200_000
@@ -90,6 +91,34 @@ def in_calendar(period: Period) -> Period:
 def table(view: View, slots: Sequence[int], period: Period) -> str:
     """Returns the lake's samples at the view's height."""
     return view.lake.samples(slots, *in_calendar(period), height=view.height)
+
+
+def outermost(
+    view: View,
+    slots: Sequence[int],
+    period: Period,
+    count: int,
+    condition: str = "true",
+    *,
+    last: bool = True,
+) -> str:
+    """Returns a `table` with at least each series' last, or first, samples that meet a condition.
+
+    It tries ever more days, so that a few samples do not cost a series' whole history.
+    """
+    parts, length = list[str](), 2
+    while slots and _WIDENING * length < len(days := view.lake.days(slots, *in_calendar(period))):
+        if last:
+            window = Period((days.stop - length) * DAY_US, period.to_us)
+        else:
+            window = Period(period.from_us, (days.start + length) * DAY_US)
+        query = f"""SELECT {SERIES} FROM {table(view, slots, window)} WHERE {condition}
+            GROUP BY 1 HAVING count(*) >= {count:d}"""
+        done = {each for (each,) in view.lake.rows(query)}
+        parts.append(table(view, [it for it in slots if it >> SERIES_SHIFT in done], window))
+        slots, length = [it for it in slots if it >> SERIES_SHIFT not in done], _WIDENING * length
+    parts.append(table(view, slots, period))
+    return f"(FROM ({' UNION ALL '.join(parts)}) WHERE {condition})"
 
 
 def changed_later(view: View, period: Period) -> set[int]:
@@ -178,7 +207,7 @@ def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int
         )
         segment = f"[slot, time_us - time_us % {DAY_US}, segment]"
         query = f"""SELECT {SERIES}, list_distinct(arg_max({segment}, time_us, {most})),
-            count(*) <= {most} FROM {table(view, slots, period)} GROUP BY 1"""
+            count(*) <= {most} FROM {outermost(view, slots, period, most + 1)} GROUP BY 1"""
         return {
             number: Reporters((*{name for it in segments for name in origin(*it).authors},), is_all)
             for number, segments, is_all in view.lake.rows(query)
@@ -194,10 +223,11 @@ def readings(
     counted, (from_us, to_us), beyond = Counted.of(boolean), in_calendar(period), CONTEXT + 2
 
     def ask(slots: list[int]) -> dict[int, Readings]:
-        samples = (
-            f"(SELECT {SERIES} AS series, * FROM {table(view, slots, ALWAYS)} WHERE {counted})"
-        )
         # Twice as many, since a time can have several samples.
+        before = outermost(view, slots, Period(0, from_us), 2 * beyond, counted)
+        after = outermost(view, slots, Period.of(to_us, None), 2 * beyond, counted, last=False)
+        every = f"{before} UNION ALL {table(view, slots, period)} UNION ALL {after}"
+        samples = f"(SELECT {SERIES} AS series, * FROM ({every}) WHERE {counted})"
         query = f"""
             WITH reach AS (
                 SELECT series,

@@ -42,7 +42,8 @@ def rows(moment: Moment, series: Collection[Bound]) -> dict[int, Logged]:
         end_us = min(period.to_us, view.visibility.time_us)
         for from_us in (end_us - HOUR_US, end_us - DAY_US, 0):  # most have a recent one
             if rest := [each for each in slots if each >> SERIES_SHIFT in unknown]:
-                result |= _last_in(view, fleet.table(view, rest, Period(from_us, period.to_us)))
+                table = fleet.outermost(view, rest, Period(from_us, period.to_us), 1)
+                result |= _last_in(view, table)
                 unknown -= result.keys()
         return result
 

@@ -107,6 +107,14 @@ class Log:
         (row,) = self._rows("min(height), max(height)", period)
         return [each for each in row if each is not None]
 
+    def first_heights(self, period: Period) -> list[int]:
+        """Returns the first of `heights`, without reading the files of later blocks."""
+        if not (first := self.first(period, 1)):
+            return []
+        lake, slots, ends = self.view.lake, slots_of([self.series]), fleet.in_calendar(period)
+        samples = lake.samples(slots, *ends, height=self.view.height, recorded_by=first[0].height)
+        return [*lake.rows(f"SELECT min(height) FROM {samples} WHERE {self.counted}")[0]]
+
     def buckets(self, period: Period, around: Callable[[int], tuple[int, int]]) -> list[Bucket]:
         """Returns the buckets that have numbers. Raises BAD_REQUEST for far too many."""
         if (sums := self.sums(period)) is None or not sums.numbers:
@@ -188,8 +196,10 @@ class Log:
     def _listed(self, period: Period, condition: str, direction: str, limit: int) -> list[Logged]:
         columns = f"{', '.join(ORDER)}, height, {self._number()}, json"
         order = ", ".join(f"{each} {direction}" for each in ORDER)
-        rest = f"AND {condition} ORDER BY {order} LIMIT {limit:d}"
-        return [*map(Logged._make, self._rows(columns, period, rest))]
+        slots, wanted = slots_of([self.series]), f"{self.counted} AND {condition}"
+        samples = fleet.outermost(self.view, slots, period, limit, wanted, last=direction == "DESC")
+        query = f"SELECT {columns} FROM {samples} ORDER BY {order} LIMIT {limit:d}"
+        return [*map(Logged._make, self.view.lake.rows(query))]
 
     def _select(self, columns: str, period: Period) -> str:
         samples = fleet.table(self.view, slots_of([self.series]), period)
