@@ -42,7 +42,10 @@ async def check(
             yield "the ledger", f"accepts {identity.name}"
             for mapping in settings.readings:
                 try:
-                    yield mapping.topic.text, await _check_mapping(ledger, mapping)
+                    yield (
+                        mapping.topic.text,
+                        await _check_mapping(ledger, mapping) + _privacy(settings, mapping),
+                    )
                 except LedgerError as error:
                     yield mapping.topic.text, error
     except LedgerError as error:
@@ -85,6 +88,14 @@ async def _check_publishing(session: Session, settings: Settings) -> str:
         else ""
     )
     return f"the broker takes {features}{size}"
+
+
+def _privacy(settings: Settings, mapping: ReadingMapping) -> str:
+    """Readers at the end of a file look as if they were for all of it."""
+    if mapping.is_private() or settings.outbox.is_private():
+        return "; private"
+    is_mixed = any(each.is_private() for each in settings.readings)
+    return "; no readers, so PUBLIC unless the ledger has it as private" if is_mixed else ""
 
 
 async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:

@@ -1,5 +1,7 @@
 """The settings of the MQTT connector: a TOML file and the environment, checked first."""
 
+import os
+import tomllib
 from datetime import tzinfo
 from itertools import combinations
 from pathlib import Path
@@ -17,11 +19,12 @@ from pydantic import (
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.connectors.readings import Reading
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
+from twinledger.files.text import plain_text
 from twinledger.inputs.unit_names import unit_named
 from twinledger.inputs.zones import DEVICE, read_zone
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_prefix, escape_twin_id
 from twinledger.ledger.untrusted import excerpt
 
@@ -280,4 +283,21 @@ def load(path: Path) -> Settings:
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
-    return read_settings(path, Settings, setting_variables(MQTT_PREFIX))
+    settings = read_settings(path, Settings, setting_variables(MQTT_PREFIX))
+    for key in _WithReaders.model_fields:
+        if getattr(settings.outbox, key) is None and (variable := _variable_that_loses(path, key)):
+            name = f"{MQTT_PREFIX}OUTBOX__{key.upper()}"
+            detail = f"{variable} leaves outbox.{key} unset; remove it, or give {name} a value"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+    return settings
+
+
+def _variable_that_loses(path: Path, key: str) -> str | None:
+    """Returns one that is empty, is misspelt, or replaces the table. It could publish readings."""
+    table = f"{MQTT_PREFIX}OUTBOX__"
+    if table in os.environ:
+        outbox = tomllib.loads(plain_text(path.read_bytes()).decode()).get("outbox")
+        if isinstance(outbox, dict) and key in outbox:
+            return table
+    spellings = table + key.upper(), table[:-1] + key.upper()
+    return next((each for each in os.environ if each.upper() in spellings), None)

@@ -129,9 +129,19 @@ def test_a_node_a_mirror_and_a_connector_each_take_only_their_variables(tmp_path
         ("BROKER__SUBSCRIBE", "[a/#]"),
         ("BROKER__SUBSCRIBE", "a/#"),
         ("READINGS__TOPIC", "b"),
+        ("OUTBOX__READERS", ""),
+        ("OUTBOX__KEEP", ""),
+        ("OUTBOX_READERS", '["all"]'),
     ],
 )
 def test_a_faulty_variable_is_refused_and_named(tmp_path, monkeypatch, name, value) -> None:
     monkeypatch.setenv(f"TWINLEDGER_MQTT_{name}", value)
     with pytest.raises(LedgerError, match=f"TWINLEDGER_MQTT_{name}"):
         loaded(tmp_path, mapping("a"))
+
+
+def test_a_variable_for_the_whole_table_cannot_drop_its_readers(tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("TWINLEDGER_MQTT_OUTBOX__", "{ max_age_seconds = 5 }")
+    assert not loaded(tmp_path, mapping("a")).outbox.is_private()
+    with pytest.raises(LedgerError, match="readers unset"):
+        loaded(tmp_path, mapping("a") + "[outbox]\nreaders = []")
