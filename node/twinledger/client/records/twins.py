@@ -270,7 +270,7 @@ class LatestSample:
         time_us: The sample's time; None if the series has no sample, or there is an `error`.
         value: Its value.
         error: Why it is not known, such as SERIES_IS_PRIVATE or SERIES_ERASED.
-        gaps: What is missing or refused, and could hold a later sample.
+        gaps: The missing or refused segments that could hold a later sample.
     """
 
     name: str

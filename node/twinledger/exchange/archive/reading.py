@@ -159,10 +159,10 @@ class _Archive:
         file, header = f"{self._name}/{member}", ",".join(columns)
         runs_of = sample_rows.runs_of
         for first, lines in self._blocks(member):
-            found = lines[0].rstrip("\r") if first == 1 else header
-            if columns == PRIVATE_COLUMNS and found == ",".join(KEPT_COLUMNS):
+            first_line = lines[0].rstrip("\r") if first == 1 else header
+            if columns == PRIVATE_COLUMNS and first_line == ",".join(KEPT_COLUMNS):
                 runs_of = sample_rows.kept_runs_of
-            elif found != header:
+            elif first_line != header:
                 detail = f"{Position(file, 1)}: expected the header {header}"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)
             for start in range(int(first == 1), len(lines), RUN_SAMPLES_MAX):

@@ -27,7 +27,7 @@ class Chooser(NamedTuple):
     """One writer.
 
     Attributes:
-        privacy: What it has asked for.
+        privacy: Its options.
         member: Its member.
         subjects: The readers that would stand for it.
         seen_height: The erasures up to this height were there when a person or a single call named
@@ -49,10 +49,10 @@ class Chooser(NamedTuple):
 
     def mismatch(self, terms: SeriesTerms) -> Fault | None:
         """Returns READERS_DIFFER if the series has bindings, and the writer names none of them."""
-        shown = [each for each in terms.bindings if each.owner]
-        if not shown or any(map(self.names, shown)):
+        visible = [each for each in terms.bindings if each.owner]
+        if not visible or any(map(self.names, visible)):
             return None
-        return _differs(terms.latest if terms.latest in shown else shown[-1])
+        return _differs(terms.latest if terms.latest in visible else visible[-1])
 
     def unheeded(self, terms: SeriesTerms, twin_id: str) -> list[Finding]:
         """Returns a warning if the named readers are not those of samples that are all there."""

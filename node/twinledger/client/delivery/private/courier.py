@@ -46,7 +46,7 @@ class PrivateCourier:
     """The private samples of one task.
 
     Attributes:
-        terms: What it knows of their series.
+        terms: The terms of their series.
         runs: Samples to send, checked as public ones are. No two share an hour of a series.
         parcels: Those that are sorted. The first may be in flight.
         refused: Those that will not be sent. The caller empties it.

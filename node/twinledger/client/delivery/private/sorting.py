@@ -79,9 +79,9 @@ class Sorter:
     """Sorts the runs of one flush.
 
     Attributes:
-        refused: What cannot be sent.
+        refused: The samples that cannot be sent.
         needed: The bindings to make first, by twin and series. With any, the parcels are void.
-        notes: What the writer should know.
+        notes: Remarks for the writer.
     """
 
     def __init__(

@@ -76,7 +76,7 @@ class SeriesPages:
 
     Attributes:
         height: The block after which it is read. By default, each page is of the newest.
-        gaps: What the pages so far lack.
+        gaps: The gaps of the pages so far.
         refusal: The reason why nothing could be read so far, if that is so.
         reached_us: The end of the pages so far.
     """
