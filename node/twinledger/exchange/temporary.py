@@ -3,10 +3,13 @@
 Each is locked while it is in use, so the next run can delete those of a killed process.
 """
 
+import os
 import shutil
+import signal
 import tempfile
 import weakref
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Final
 
@@ -14,6 +17,7 @@ from twinledger.files import platform
 
 _PREFIX: Final = "twinledger-import-"
 _LOCK: Final = "lock"
+_in_use: Final = set[Path]()
 
 
 class TemporaryFolder:
@@ -21,6 +25,7 @@ class TemporaryFolder:
 
     def __init__(self, parent: Path | None = None, prefix: str = _PREFIX) -> None:
         self.path: Path = Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
+        _in_use.add(self.path)
         (self.path / _LOCK).touch(platform.PRIVATE)
         lock = (self.path / _LOCK).open("r+b", buffering=0)
         self._delete = weakref.finalize(self, _delete, self.path, lock)
@@ -44,6 +49,26 @@ def delete_abandoned(parent: Path | None = None, prefix: str = _PREFIX) -> None:
                             _delete(folder, lock)
 
 
+@contextmanager
+def deleted_on_termination() -> Iterator[None]:
+    """For a command: has SIGTERM and a closed terminal delete its folders before they end it."""
+
+    def end(number: int, _frame: object) -> None:
+        for folder in [*_in_use]:
+            shutil.rmtree(folder, ignore_errors=True)
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
+        os._exit(128 + number)  # a container's first process survives that signal
+
+    with ExitStack() as stack:
+        for number in (it for it in signal.Signals if it.name in ("SIGTERM", "SIGHUP")):
+            if signal.getsignal(number) is signal.SIG_DFL:
+                with suppress(ValueError):  # outside the main thread
+                    stack.callback(signal.signal, number, signal.signal(number, end))
+        yield
+
+
 def _delete(folder: Path, lock: BinaryIO) -> None:
     lock.close()
     shutil.rmtree(folder, ignore_errors=True)
+    _in_use.discard(folder)

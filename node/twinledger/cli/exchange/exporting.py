@@ -16,6 +16,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.client import Export
 from twinledger.exchange.archive.manifest import PROVENANCE
+from twinledger.exchange.temporary import deleted_on_termination
 from twinledger.exchange.writers.destination import FORMAT_NAMES
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.untrusted import printable
@@ -42,6 +43,7 @@ twinledger export tables --format csv --samples
 @click.option("--history", is_flag=True, help="Add who changed what and when, to an archive.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @connection_options
+@deleted_on_termination()
 def export(path: Path, connection: Connection, **choices: Any) -> None:
     """Writes models, twins and relationships to a file, as far as you may read them.
 

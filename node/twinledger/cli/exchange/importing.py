@@ -24,6 +24,7 @@ from twinledger.exchange.tables.mapping import (
     SourceWithOptions,
     TableMapping,
 )
+from twinledger.exchange.temporary import deleted_on_termination
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -78,6 +79,7 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 @allow_commands_option
 @table_options
 @writing_options
+@deleted_on_termination()
 def import_files(
     files: tuple[str, ...],
     yes: bool,

@@ -180,3 +180,17 @@ def test_an_export_deletes_the_folder_of_a_killed_one_but_not_of_a_running_one(
     assert len([*tmp_path.glob(".export-*")]) == 2
     clinic.export(tmp_path / "b.zip", prefix=twin)
     assert [*tmp_path.glob(".export-*")] == [running.path]
+
+
+_TERMINATED = """
+import signal, sys
+from twinledger.exchange.temporary import TemporaryFolder, deleted_on_termination
+with deleted_on_termination():
+    folder = TemporaryFolder(sys.argv[1])
+    signal.raise_signal(signal.SIGTERM)
+"""
+
+
+def test_a_terminated_command_deletes_its_folders_and_ends_by_that_signal(tmp_path):
+    ended = subprocess.run([sys.executable, "-c", _TERMINATED, tmp_path], check=False)
+    assert (ended.returncode, [*tmp_path.glob("twinledger-*")]) == (-15, [])
