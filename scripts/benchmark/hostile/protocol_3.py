@@ -10,18 +10,20 @@ from scripts.benchmark.hostile.protocol_2 import upgrade
 from twinledger.client import operations as op
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.private.bindings import find_private_twin, private_series_of
+from twinledger.twins.private.changing import SOLD_BYTES_MAX
 from twinledger.twins.private.days import find_day
+from twinledger.twins.tallies import private_bytes
 from twinledger.v1.operation_pb2 import Operation
 
 _READERS = [f"member:{each}" for each in NAMES[:32]]
 _TWO = _READERS[:2]
-_SERIES = [f"s{number}" for number in range(1_024)]
+_SERIES = [f"s{number}" for number in range(1_536)]
 
 
 def attacks(chain: Chain) -> Iterator[Attack]:
     """Has the members agree on protocol 3, and yields the attacks as the chain is ready."""
     upgrade(chain, 3)
-    for part in (_small_twins, _full_twins, _days, _models):
+    for part in (_small_twins, _full_twins, _resold_twins, _days, _models):
         yield from (replace(attack, kept=False) for attack in part(chain))
 
 
@@ -46,7 +48,7 @@ def _small_twins(chain: Chain) -> Iterator[Attack]:
 
 def _full_twins(chain: Chain) -> Iterator[Attack]:
     """`wide` twins have the most series, and `deep` ones the most bindings and collections."""
-    for name, series, rounds in (("wide", _SERIES, 5), ("deep", _SERIES[:4], 128)):
+    for name, series, rounds in (("wide", _SERIES[:1_024], 5), ("deep", _SERIES[:4], 100)):
         twins = [f"{name}-{number}" for number in range(3)]
         for twin_id in twins:
             _run(chain, op.create_twin(twin_id))
@@ -57,16 +59,34 @@ def _full_twins(chain: Chain) -> Iterator[Attack]:
         yield from _of_full_twins(name, twins, series[:256])
 
 
+def _resold_twins(chain: Chain) -> Iterator[Attack]:
+    """Their owners have filled them as far as a transfer allows, with bindings or with readers."""
+    both = [ADMIN, *each_member(1)]
+    for name, readers, series in (("resold", _TWO, _SERIES), ("shared", _READERS, _SERIES[:256])):
+        twins = [f"{name}-{number}" for number in range(3)]
+        for twin_id in twins:
+            _run(chain, op.create_twin(twin_id))
+            size, turn = partial(private_bytes, chain.stores.chain, twin_id), 0
+            while size() < 0.92 * SOLD_BYTES_MAX:
+                for owner in () if (turn - 3) % 15 else (NAMES[1], NAMES[0]):
+                    append(chain, [signed(chain, [op.transfer_twin(twin_id, owner)], both, 0)])
+                part, turn = series[turn % 5 :: 5], turn + 1
+                _run(chain, op.bind_series(twin_id, part, readers, keep_days=turn, replaces=True))
+        yield from _of_full_twins(name, twins, series[: len(series) // 3])
+
+
 def _of_full_twins(name: str, twins: list[str], series: list[str]) -> Iterator[Attack]:
     rule, both = op.rule("everyone", [Permission.READ]), [ADMIN, *each_member(1)]
     yield Attack(f"put a rule, {name} private twin", lambda n: [op.put_rule(twins[n % 3], rule)])
     for verb, build in {
+        "bind": partial(op.bind_series, series=series, readers=_TWO, replaces=True),
         "unshare": partial(op.unshare_series, series=series, readers=_TWO[1:]),
         "erase": partial(op.erase_series, series=series),
         "transfer": partial(op.transfer_twin, new_owner=NAMES[1]),
     }.items():
         made = [[build(each)] for each in twins]
-        yield Attack(f"{verb}, {name} private twin", made.__getitem__, lambda _: both, at_most=3)
+        title, is_full = f"{verb}, {name} private twin", (verb, name) == ("bind", "deep")
+        yield Attack(title, made.__getitem__, lambda _: both, refused=is_full, at_most=3)
 
 
 def _segment(chain: Chain, twin_id: str, day: int) -> Operation:

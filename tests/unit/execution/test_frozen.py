@@ -1,4 +1,4 @@
-"""Protocols 1 and 2 are released, and stay as they are. See docs/formats, "Stability".
+"""The meaning of a stored ledger never changes. See docs/formats, "Stability".
 
 If a test here fails, the change needs a new protocol version. Never write these files again.
 """
@@ -18,18 +18,22 @@ from google.protobuf.message import Message
 
 from tests.support.execution.chain import Chain, judged
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
+from tests.support.reference.second_protocol_3 import LedgerOfAllVersions
 from tests.support.reference.second_rules import LedgerWithRules
 from twinledger.consensus import EntryKind
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.results import Execution
+from twinledger.ledger.catalogue.private_series import PRIVATE_SERIES
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.wire import is_repeated
+from twinledger.v1 import private_series_pb2
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 FORMATS = Path(__file__).resolve().parents[3] / "docs" / "formats"
 RELEASED = {
     *("vectors.json", "bundles.json", "chains-1.json.xz", "wire-1.binpb"),
     *("vectors-2.json", "bundles-2.json", "chains-2.json.xz", "wire-2.binpb"),
+    "chains-3.json.xz",
 }
 REFUSALS_OF_2 = {
     *("PROTOCOL_TOO_OLD", "BAD_REASON", "VALUE_IS_LATE", "BAD_CORRECTION", "SAMPLE_NOT_FOUND"),
@@ -96,10 +100,10 @@ def test_the_ledger_derives_every_header_of_protocol_1():
     assert events == set(kinds[: kinds.index(EventKind.SAMPLES_RECOUNTED)])
 
 
-@pytest.mark.slow
-def test_the_ledger_derives_every_header_of_protocol_2_whose_chains_use_all_that_it_adds():
+def used_by(protocol: int) -> tuple[set[EventKind], set[str], set[str], set[str]]:
+    """Replays chains, and returns their events, outcomes, kinds of records and committed fields."""
     events, outcomes, written, names = set[EventKind](), set[str](), set[str](), set[str]()
-    for block in replayed(2):
+    for block in replayed(protocol):
         events |= events_of(block)
         written |= {key.partition(b"/")[0].decode() for key, raw in block.writes.items() if raw}
         for raw, result in zip(block.transactions, judged(block), strict=False):
@@ -107,6 +111,24 @@ def test_the_ledger_derives_every_header_of_protocol_2_whose_chains_use_all_that
             if result.committed:
                 body = SignedTransaction.FromString(raw).body
                 names.update(names_in(TransactionBody.FromString(body)))
+    return events, outcomes, written, names
+
+
+@pytest.mark.slow
+def test_the_ledger_derives_every_header_of_protocol_3_whose_chains_use_all_that_it_adds():
+    events, outcomes, written, names = used_by(3)
+    assert set([*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]) - events == set()
+    assert {*PRIVATE_SERIES, "READERS_DIFFER", "TOO_MANY_SERIES"} - outcomes == set()
+    messages = private_series_pb2.DESCRIPTOR.message_types_by_name.values()
+    assert {f"{m.name}.{f.name}" for m in messages for f in m.fields} - names == set()
+    tables = re.findall(r"(?s)key \(ASCII\).*?\n\n", (FORMATS / "protocol-3.md").read_text("utf-8"))
+    records = set(re.findall(r"(?m)^\| `([a-z-]+)", "".join(tables)))
+    assert (len(records), records - written) == (13, set())
+
+
+@pytest.mark.slow
+def test_the_ledger_derives_every_header_of_protocol_2_whose_chains_use_all_that_it_adds():
+    events, outcomes, written, names = used_by(2)
     kinds = [*EventKind][: [*EventKind].index(EventKind.SERIES_BOUND)]
     assert set(kinds[kinds.index(EventKind.SAMPLES_RECOUNTED) :]) - events == set()
     assert (REFUSALS_OF_2 | AT_LIMITS | OF_HOSTILE_TRANSACTIONS) - outcomes == set()
@@ -121,7 +143,13 @@ def test_the_ledger_derives_every_header_of_protocol_2_whose_chains_use_all_that
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("protocol", "reader_type"), [(1, LedgerWithRules), (2, LedgerOfBothVersions)], ids=["1", "2"]
+    ("protocol", "reader_type"),
+    [
+        (1, LedgerWithRules),
+        (2, LedgerOfBothVersions),
+        pytest.param(3, LedgerOfAllVersions, marks=pytest.mark.full),
+    ],
+    ids=["1", "2", "3"],
 )
 def test_the_independent_reader_derives_them_too(protocol: int, reader_type: type[LedgerWithRules]):
     for recorded in chains(protocol):

@@ -200,8 +200,8 @@ class PrivateTwin:
 
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
-        head = self.changed, [*self.collections], self.number, self.restricted
-        return _TWIN_FORM.encode(*head, salt, [*self.series], self.sold_series, self.sold_size)
+        middle, sold = (self.number, self.restricted, salt), (self.sold_series, self.sold_size)
+        return _TWIN_FORM.encode(self.changed, [*self.collections], *middle, [*self.series], *sold)
 
     @classmethod
     def decode(cls, raw: bytes) -> PrivateTwin:

@@ -1,0 +1,126 @@
+"""Records the chains of protocol 3, as `recording` does for protocol 1.
+
+python -m tests.unit.execution.recording_3 docs/formats/chains-3.json.xz
+"""
+
+import json
+import lzma
+import sys
+from collections.abc import Iterator
+from functools import partial
+
+from tests.support.execution.chain import MAKER, UTILITY, Chain
+from tests.support.execution.protocol_2 import upgraded
+from tests.support.execution.protocol_3 import THEM, US, after, bind, next_seal, root_of, segment
+from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
+from tests.support.execution.ruling import adopted, definition
+from tests.support.execution.transactions import passing
+from tests.support.reference.comparison import append
+from tests.unit.execution.recording_2 import RecordedWithWork, begun, expect
+from twinledger.client import operations as op
+from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
+from twinledger.ledger.limits import DAY_US
+from twinledger.twins.reading import load_twin
+
+BOTH = [UTILITY, MAKER]
+
+
+def run_traffic(chain: Chain, seed: int) -> None:
+    traffic = PrivateTraffic(prepared(chain), seed)
+    for _ in range(60):
+        append(chain, traffic.block(5))
+
+
+def run_every_field(chain: Chain) -> None:
+    after(bind(US, THEM), op.set_private_model("Valve", [US], keep_days=3), chain=chain)
+    expect(chain, "COMMITTED", written := segment(chain, corrects=True))
+    day = written.commit_segment.collection, written.commit_segment.day
+    answer = partial(op.answer_seal, *day, number=1, root=root_of(0, 0, 1))
+    expect(
+        chain, "COMMITTED", next_seal(chain, *day), answer(confirms=False), answer(confirms=True)
+    )
+    contract = definition(
+        "ends only with maker when telemetry.flow > 8 then raise high", scope='twin "pump"'
+    )
+    expect(chain, "COMMITTED", *adopted(contract), by=BOTH)
+    changes = (
+        bind(US, THEM, keep_days=9, replaces=True, as_of=chain.newest.header.height),
+        op.unshare_series("pump", ["flow"], [THEM], former_owner="utility"),
+        op.erase_series("pump", ["flow"], former_owner="utility"),
+        bind(reopens=True),
+    )
+    for each in changes:
+        message = getattr(each, each.WhichOneof("kind"))
+        message.expected_version = load_twin(chain.state, "pump").version
+        message.observed_at_us = chain.now_us
+        expect(chain, "COMMITTED", each, by=BOTH)
+    passing(chain, ChangeProtocol(4, 10**9))
+    expect(chain, "COMMITTED", segment(chain))
+
+
+def run_room_for_bindings(chain: Chain) -> None:
+    """Two owners reach each limit of one series."""
+    roles = [f"{US}:device", f"{US}:operator"]
+    after(*[bind(US, *roles, keep_days=n % 2, replaces=True) for n in range(100)], chain=chain)
+    expect(chain, "TOO_MANY_SERIES", bind(replaces=True))
+    expect(chain, "COMMITTED", op.transfer_twin("pump", "maker"), by=BOTH)
+    for each in roles:
+        expect(
+            chain, "COMMITTED", op.unshare_series("pump", ["flow"], [each], former_owner="utility")
+        )
+    there_and_back = [op.transfer_twin("pump", each) for each in ("utility", "maker")]
+    for count in range(201, 258):
+        outcome = "COMMITTED" if count <= 256 else "TOO_MANY_SERIES"
+        expect(chain, outcome, bind(THEM, keep_days=count % 2, replaces=True), by=[MAKER])
+        if count in (240, 241):
+            assert chain.submit(*there_and_back, by=BOTH).committed == (count == 240)
+
+
+def run_room_for_series(chain: Chain) -> None:
+    """Three owners reach each limit of one twin."""
+    after(chain=chain)
+    names = [f"s{number}" for number in range(2_049)]
+    for step, is_committed in (
+        *((names[:1_024], True), (names[-1:], False), ("maker", True)),
+        *((names[1_024:1_536], True), ("utility", True), (names[1_536:1_537], True)),
+        *(("maker", False), (names[1_537:-1], True), (names[-1:], False)),
+    ):
+        build = (
+            op.transfer_twin
+            if isinstance(step, str)
+            else partial(op.bind_series, readers=[US, THEM])
+        )
+        expect(
+            chain, "COMMITTED" if is_committed else "TOO_MANY_SERIES", build("pump", step), by=BOTH
+        )
+
+
+def run_allowances(chain: Chain) -> None:
+    """Each counter rises, and falls on the next day."""
+    limits = (("daily_bytes", 65_536), ("daily_bytes/maker", 70_000))
+    passing(upgraded(chain, version=3), ChangeRules((), limits))
+    for day in range(2):
+        expect(chain, "COMMITTED", op.create_twin(f"t{day}", set={"a": "x" * 40_000}))
+        chain.submit(op.revoke_identity("utility/absent"))
+        chain.submit(op.retire_twin(f"t{day}"))
+        chain.append(time_us=chain.now_us + DAY_US)
+
+
+def chains() -> Iterator[dict[str, object]]:
+    for name, chain, run in (
+        ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
+        ("traffic 1", begun(), partial(run_traffic, seed=1)),
+        ("traffic 2", begun(20_000), partial(run_traffic, seed=2)),
+        ("every field", begun(), run_every_field),
+        ("room for bindings", begun(), run_room_for_bindings),
+        ("room for series", begun(), run_room_for_series),
+        ("allowances", begun(), run_allowances),
+    ):
+        run(chain)
+        yield {"name": name, "genesis": chain.genesis.raw.decode(), "entries": chain.entries}
+
+
+if __name__ == "__main__":
+    recorded = list(chains())
+    with lzma.open(sys.argv[1], "xt") as file:
+        json.dump(recorded, file, indent=1)
