@@ -122,11 +122,14 @@ def test_it_gets_no_stale_figure_of_a_private_series(
     with naming(protocol, monkeypatch, verify=verify, **options) as ledger:
         assert ledger.prove(proofs.totals("patient", "battery", *HOUR))
         assert ledger.block(3)
+        twin = ledger.twins.get("patient")
+        assert (twin.partial, twin.latest) == (True, {"battery": 7})
+        *_, revoked, bound = ledger.twins.history("patient")
+        assert (revoked.withheld, bound.withheld, bound.kind) == (False, True, None)
         for read in (
-            lambda: ledger.twins.get("patient"),
+            lambda: ledger.prove(proofs.twin("patient")),
             lambda: ledger.twins.totals("patient", "heart/pulse", *HOUR),
             lambda: ledger.prove(proofs.state([b"totals/patient/heart/pulse/2026-03"])),
-            lambda: [*ledger.twins.history("patient", after_version=1)],
             lambda: ledger.block(ledger.head().height),
         ):
             with pytest.raises(LedgerError, match=r"needs protocol 3.*upgrade this client"):
@@ -140,7 +143,7 @@ def test_a_refusal_names_no_hidden_series(with_private_series: TestLedger, monke
         assert [each.name for each in ledger.twins.get("patient").series] == ["battery"]
 
 
-def test_its_watch_by_prefix_ends_at_the_first_private_sample_of_its_twins(
+def test_its_watch_gets_a_withheld_update_for_private_samples_of_its_twins(
     with_private_series: TestLedger, monkeypatch
 ):
     net, writer = with_private_series, with_private_series.client()
@@ -150,7 +153,7 @@ def test_its_watch_by_prefix_ends_at_the_first_private_sample_of_its_twins(
     writer.twins.create("patient-2")
     with naming("2", monkeypatch, profile=net.profile_file(), identity=net.identity()) as ledger:
         assert next(iter(ledger.watch(prefix="pump", after=after))).twin_id == "pump-2"
-        with pytest.raises(LedgerError, match="heart/pulse of patient is a private series"):
-            next(iter(ledger.watch(prefix="pat", after=after)))
+        notice = next(iter(ledger.watch(prefix="pat", after=after)))
+        assert (notice.twin_id, notice.version, notice.withheld) == ("patient", 0, True)
     monkeypatch.undo()
     writer.submit(operations.bind_series("patient-2", ["x"], ["member:utility"]), certified=True)

@@ -13,6 +13,7 @@ from typing import Any
 
 from twinledger.consensus import HardState, Index, NodeId, Raft, Settings, SnapshotToInstall
 from twinledger.consortium.configuration import load_configuration
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.consortium.heads import HeadKeeper
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.nodes import Node, witness_name
@@ -313,6 +314,12 @@ class Components:
 
     def _build_applier(self, parent: Parent, protocol_versions: Collection[int]) -> Applier:
         stores = self._resources.stores
+        note_witnesses = note_changes(stores.chain, stores.heads)
+
+        def before_store(execution: Execution) -> None:
+            self._resources.folder.note_protocol(execution.writes.get(PROTOCOL_KEY))
+            note_witnesses(execution)
+
         return Applier(
             chain=stores.chain,
             blocks=self.replica.blocks,
@@ -321,7 +328,7 @@ class Components:
             chain_id=self._resources.folder.chain_id,
             parent=parent,
             knows=protocol_versions,
-            before_store=note_changes(stores.chain, stores.heads),
+            before_store=before_store,
             certified_height=self._certified_height,
             pace=self.proposer.pace,
         )

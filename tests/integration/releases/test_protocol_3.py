@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.cli.user import until
-from tests.support.releases.programs import Program, program
+from tests.support.releases.programs import ROOT, Program, program
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
@@ -67,6 +67,7 @@ def test_a_released_client_does_what_needs_nothing_new(site: Site, how: str):
         *(f"twin totals {each} {MARCH} --hourly" for each in ("plain pulse", "patient battery")),
         *("twin set plain a=2", "twin record patient battery 5", "access list patient"),
         *("consortium show", "consortium proposals", "identity list", "rule list", "block get 3"),
+        *("twin set patient a=2", "twin set patient a=3 --dry-run", "twin samples patient battery"),
     )
     site.run(*(f"{line} {how}" for line in lines))
 
@@ -77,13 +78,19 @@ def test_a_released_client_is_told_to_upgrade_for_a_private_series(site: Site, h
     for line in (
         *(f"twin totals patient {each} {MARCH}" for each in ("pulse", "sugar", "sugar --hourly")),
         *(f"twin samples patient {each}" for each in ("pulse", "sugar", f"sugar {MARCH}")),
-        *("twin get patient", "twin history patient", "twin prove patient --out x.proof"),
-        "twin watch patient",
+        "twin prove patient --out x.proof",
         f"block get {site.bind(f'more{len(how)}')}",
     ):
         code, output = site.attempt(f"{line} {how}")
         answers[line] = (code == 1 and "needs protocol 3" in output) or output
     assert answers == dict.fromkeys(answers, True)
+
+
+@BOTH_READS
+def test_it_says_that_it_shows_only_a_part_of_a_twin_with_a_private_series(site: Site, how: str):
+    output = site.run(f"twin get patient {how}")
+    assert [each in output for each in ("left out", "battery", "pulse")] == [True, True, False]
+    assert "(not disclosed)" in site.run(f"twin history patient {how}")
 
 
 def test_its_samples_for_a_private_series_reach_no_block(site: Site):
@@ -103,12 +110,36 @@ def test_a_released_verifier_accepts_a_plain_twin_and_no_private_one(site: Site)
 
 
 @OF_1_1_0
-def test_no_rule_gets_the_first_edition_unasked(site: Site):
-    rule = 'rule hot for twin "plain" {} when a > 90 then raise hot\n'
-    (site.folder / "first.rule").write_text(rule.format(""))
-    (site.folder / "second.rule").write_text(rule.format("edition 2"))
-    assert 'add the line "edition 2"' in site.attempt("rule add first.rule")[1]
-    site.run("rule add second.rule")
+@BOTH_READS
+def test_a_rule_gets_the_edition_that_it_gets_under_protocol_2(site: Site, how: str):
+    for words, edition in (("", 2), ("edition 1", 1)):
+        name = f"hot{edition}{len(how)}"
+        rule = f'rule {name} for twin "patient" {words} when a > 90 then raise hot\n'
+        (site.folder / "hot.rule").write_text(rule)
+        site.run(f"rule add hot.rule {how}")
+        assert site.net.client().rules.get(name).edition == edition
+
+
+@OF_1_1_0
+def test_an_approval_of_a_new_operation_is_listed_but_not_approved(site: Site):
+    site.net.admit("utility/asker")
+    bind = op.bind_series("patient", ["asked"], ["member:utility"])
+    ask = op.ask_approval([bind], ["identity:utility/admin"], "please")
+    site.net.client("utility/asker").submit(ask, certified=True)
+    site.run("approval list")
+    code, output = site.attempt("approval approve 1")
+    assert (code, "needs protocol 3" in output) == (1, True), output
+
+
+@OF_1_1_0
+def test_a_released_node_refuses_the_data_folder(site: Site):
+    file = next(site.net._folder.rglob("folder"))
+    site.old.execute(f"""
+import pathlib, pytest
+from twinledger.storage.folder.data_folder import decode_folder
+with pytest.raises(Exception, match="FORMAT_UNKNOWN.*protocol 3"):
+    decode_folder(pathlib.Path({str(file)!r}).read_bytes())
+""")
 
 
 @OF_1_1_0
@@ -126,14 +157,10 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
             Site(net, old, tmp_path).bind("pulse")
             until(lambda: "needs protocol 3" in json.dumps(status()), "its refusal")
             assert status()["height"] == height
+        with program(ROOT, tmp_path) as new, new.mirror(options):
+            line = f"mirror status {options}"
+            until(lambda: new.ask(line)[1][0].get("height") == height + 1, "the upgraded mirror")
+            new.run(f"mirror check {options}")
 
 
 @OF_1_1_0
-def test_it_sets_a_property_once_the_private_series_is_hidden_from_it(site: Site):
-    name = site.net.admit("utility/gateway").name
-    site.net.client().access.revoke(
-        "patient", f"identity:{name}", Permission.READ, path="telemetry"
-    )
-    line = f"twin set patient a=2 --profile {site.net.profile_file(name)}"
-    code, *output = site.old.call("command", line)
-    assert code == 0, output

@@ -102,3 +102,7 @@ def test_so_it_does_with_private_series(tmp_path: Path):
         execute(logged, traffic.block(5), EntryKind.BLOCK)
     kinds = join_and_audit(logged, tmp_path / "0", last=15)
     assert {each for each in TABLE.by_prefix if each.startswith(OF_PRIVATE_SERIES)} <= kinds
+    # Release 1.1.0 must open neither: it would go on under protocol 2.
+    assert b"format 6, protocol 3\n" in (tmp_path / "0/b/folder").read_bytes()
+    with DataFolder.open(tmp_path / "0/a") as folder:
+        assert folder.snapshots.newest().manifest.format == 3

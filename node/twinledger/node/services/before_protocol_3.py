@@ -1,39 +1,52 @@
-"""Refuses a client of protocol 1 or 2 what it would misread under protocol 3.
+"""Keeps from a client of protocol 1 or 2 what it would misread under protocol 3.
 
 Such a client knows only the samples in blocks. It would show a private series as empty, or its last
-public sample as the latest. So it is refused a twin of which it may read a private series; the
-twin's other series and single properties pass.
+public sample as the latest. So a question about that series, or for a proof of its whole twin, is
+refused. Elsewhere the series is hidden as by an access rule: its twin is `partial`, and its updates
+are `withheld`. Many writes read the twin first, and must not fail.
 
-Call these checks only for a caller that `lacks_protocol_3`, and before those of `older_clients`.
+Call these only for a caller that `lacks_protocol_3`, and before the checks of `older_clients`.
 """
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any, Final
+from dataclasses import replace
+from functools import lru_cache
+from typing import Any, Final, cast
 
 from twinledger.consortium.governance.allowances import ALLOWANCE_USED, ALLOWANCES_KEY
 from twinledger.execution.transaction import Transaction
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import operation_messages
-from twinledger.ledger.wire import read_message
+from twinledger.ledger.wire import optional, read_message
 from twinledger.node.calls.readers import check_read
 from twinledger.node.ordering.watchers import Watcher
 from twinledger.node.services.older_clients import refusal
 from twinledger.proofs import claims
+from twinledger.proofs.building.permitted_claims import PermittedClaims
+from twinledger.proofs.building.reads import parts_claim
+from twinledger.proofs.visibility import ProofVisibility
 from twinledger.storage.chain.reader import ChainReader
+from twinledger.twins import tallies
+from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
 from twinledger.twins.operations.registry import KINDS
-from twinledger.twins.private.bindings import PRIVATE_TWINS, private_series_key
+from twinledger.twins.private import bindings
+from twinledger.twins.private.keys import key_range, split_key
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import block_pb2, operation_pb2, transaction_pb2
+from twinledger.v1.consortium_service_pb2 import PreviewApprovalResponse
+from twinledger.v1.ledger_service_pb2 import SimulateResponse
 from twinledger.v1.mirror_service_pb2 import BlockPart
+from twinledger.v1.twin_service_pb2 import Origin, Twin, TwinUpdate
 
 VERSION: Final = 3
 _SERIES: Final = "telemetry/"
+_OF_SERIES: Final = ("record", "correct_samples", "bind_series", "unshare_series", "erase_series")
 _FIRST_RECORDS: Final = (b"private", ALLOWANCES_KEY)
 """A state without a key that begins so has nothing of protocol 3."""
 _NEW_STATE: Final = (
@@ -90,36 +103,91 @@ def refuse_first_edition(transaction: Transaction) -> LedgerError | None:
     return None
 
 
-def check_twin(visibility: Visibility[ChainReader], twin_id: str) -> None:
-    """Refuses a twin of which the caller may read a private series."""
-    prefix = private_series_key(twin_id, "")
-    for key, _ in visibility.state.scan(prefix):
-        check_series(visibility, twin_id, key.removeprefix(prefix).decode())
+def hide_series(twin: Twin) -> None:
+    """Removes a twin's private series, with their last public samples."""
+    if private := {each.name for each in twin.private_series}:
+        public = [each for each in twin.series if each.name not in private]
+        twin.ClearField("private_series")
+        twin.ClearField("series")
+        twin.MergeFrom(Twin(series=public, partial=True))
 
 
-def check_watch(visibility: Visibility[ChainReader], watcher: Watcher) -> None:
-    """Ends a watch that would miss the samples of a segment which its caller may read."""
-    for twin_id in watcher.twin_ids:
-        check_twin(visibility, twin_id)
-    if watcher.prefix or not watcher.twin_ids:
-        for key, _ in visibility.state.scan(PRIVATE_TWINS + watcher.prefix.encode()):
-            check_twin(visibility, key.removeprefix(PRIVATE_TWINS).decode())
+def use_known_simulation(simulation: SimulateResponse, protocol: int) -> None:
+    """Does the same to the twins of a simulation, and gives its receipt a known code."""
+    use_known_code(simulation.receipt, protocol)
+    for twin in (*simulation.before, *simulation.after):
+        hide_series(twin)
+
+
+def use_known_preview(preview: PreviewApprovalResponse, protocol: int) -> None:
+    """Has the preview of new operations fail, so that they are listed but not approved unread."""
+    use_known_simulation(preview.simulation, protocol)
+    raw = preview.approval.record
+    if raw and (approval := ApprovalRecord.decode(0, raw)).status is ApprovalStatus.OPEN:
+        try:
+            for operation in approval.messages():
+                _check_operation(operation)
+        except LedgerError as error:
+            receipt = block_pb2.Receipt(
+                height=preview.height + 1, outcome="REJECTED", code=error.code, detail=error.detail
+            )
+            preview.simulation.CopyFrom(SimulateResponse(receipt=receipt))
+
+
+class _PublicSeries(Visibility[ChainReader]):
+    """Shows only the samples of public series, among those that the caller may read."""
+
+    whole = False
+
+    def reads(self, twin_id: TwinId, path: str) -> bool:
+        return not tallies.private_mark(self.state, twin_id, path.removeprefix(_SERIES))
+
+
+def known_update(visibility: Visibility[ChainReader], update: TwinUpdate) -> TwinUpdate:
+    """Withholds all that concerns private series from an update that the caller may read."""
+    if update.operation.WhichOneof("kind") not in _OF_SERIES:
+        return update
+    return _PublicSeries(visibility.state, visibility.reader, visibility.time_us).update(update)
+
+
+def known_notice(
+    visibility: Visibility[ChainReader], watcher: Watcher, notice: TwinUpdate
+) -> TwinUpdate | None:
+    """Returns a withheld update of the first watched twin that a segment may have samples of."""
+    state, root = visibility.state, notice.operation.commit_segment.root
+    first, last = (split_key(key).twin for key in key_range(root))
+    numbers: Iterable[int] = range(first, last + 1)
+    if watcher.twin_ids and not watcher.prefix:
+        twins = (bindings.find_private_twin(state, each) for each in watcher.twin_ids)
+        numbers = sorted(it.number for it in twins if it and first <= it.number <= last)
+    for twin_id in (bindings.find_numbered_twin(state, each) for each in numbers):
+        if twin_id and watcher.wants(twin_id) and _readable_series(visibility, twin_id):
+            origin = Origin(cursor=notice.origin.cursor, block_time_us=notice.origin.block_time_us)
+            return TwinUpdate(twin_id=twin_id, origin=origin, withheld=True)
+    return None
+
+
+def _readable_series(visibility: Visibility[ChainReader], twin_id: TwinId) -> str:
+    """Returns a private series of a twin that the caller may read; empty if there is none."""
+    twin = bindings.find_private_twin(visibility.state, twin_id)
+    names = twin.series if twin else ()
+    return next((each for each in names if visibility.reads_series(twin_id, each)), "")
 
 
 def check_series(visibility: Visibility[ChainReader], twin_id: str, series: str) -> None:
     """Refuses a private series, unless it is hidden from the caller."""
-    is_private = visibility.state.get(private_series_key(twin_id, series)) is not None
+    is_private = tallies.is_private_series(visibility.state, twin_id, series)
     if is_private and visibility.reads_series(TwinId(twin_id), series):
-        raise series_refusal(f"{series} of {twin_id} is a private series")
+        raise _series_refusal(f"{series} of {twin_id} is a private series")
 
 
-def series_refusal(reason: str) -> LedgerError:
+def _series_refusal(reason: str) -> LedgerError:
     """Returns the error for a read of a private series, under a code that the client knows."""
     detail = f"{reason}, which needs protocol {VERSION}. The node is fine: {_ADVICE}"
     return LedgerError(Code.PROTOCOL_UNKNOWN, detail)
 
 
-def check_operation(operation: operation_pb2.Operation) -> None:
+def _check_operation(operation: operation_pb2.Operation) -> None:
     """Refuses a new operation."""
     field = operation.WhichOneof("kind")
     protocol = KINDS[field].protocol if field else None
@@ -142,7 +210,7 @@ def _check_body(body: bytes) -> None:
     with suppress(LedgerError):
         operations += operation_messages(body)
     for operation in operations:
-        check_operation(operation)
+        _check_operation(operation)
 
 
 def check_events(events: Iterable[Any]) -> None:
@@ -161,10 +229,52 @@ def check_mirror(state: SortedState, parts: Iterable[BlockPart] = ()) -> None:
         _check_keys(each.key for each in part.changes.records)
 
 
-def check_request(visibility: Visibility[ChainReader], kind: str, request: Any) -> None:
+class _KnownTransactions(ProofVisibility):
+    """Leaves the transactions with something new out of a proof, like hidden ones."""
+
+    def __init__(self, of: ProofVisibility) -> None:
+        super().__init__(of.visibility, of.block_at)
+        self._receipts = lru_cache(1)(lambda height: of.block_at(height).receipts)
+
+    def shows_transaction(self, height: int, index: int) -> bool:
+        with suppress_codes(Code.PROTOCOL_UNKNOWN):
+            check_outcomes((), self._receipts(height)[index : index + 1])
+            return super().shows_transaction(height, index)
+        return False
+
+
+def known_claim(permitted: PermittedClaims, kind: str, request: Any) -> claims.Claim:
+    """Returns a claim without anything new, or refuses it."""
+    visibility = cast("Visibility[ChainReader]", permitted.visibility.visibility)
+    if kind in ("updates", "block_transactions") and tallies.has_private(visibility.state):
+        permitted = replace(permitted, visibility=_KnownTransactions(permitted.visibility))
+    try:
+        claim = permitted.claim(kind, request)
+    except LedgerError as error:
+        if error.code is Code.SERIES_IS_PRIVATE:
+            raise _series_refusal(error.detail) from None
+        raise
+    if kind == "twin" and request.readable:
+        return _without_series(permitted, request, claim)
+    _check_request(visibility, kind, request)
+    _check_claim(visibility, claim)
+    return claim
+
+
+def _without_series(permitted: PermittedClaims, request: Any, claim: Any) -> claims.Claim:
+    is_whole = isinstance(claim, claims.TwinClaim)
+    leaves = claim.leaves if is_whole else [each.leaf for each in claim.twins[0].leaves]
+    keys, prefix = {each.key for each in leaves}, bindings.PRIVATE_SERIES
+    public = [key for key in keys if not key.startswith(prefix) and prefix + key not in keys]
+    if len(public) == len(keys):
+        return cast("claims.Claim", claim)
+    return parts_claim(permitted.builder, {request.twin_id: public}, optional(request, "height"))
+
+
+def _check_request(visibility: Visibility[ChainReader], kind: str, request: Any) -> None:
     """Refuses a question whose proof would be true, and would leave out a private series."""
-    if kind in ("twin", "history", "updates", "silence"):
-        check_twin(visibility, request.twin_id)
+    if kind in ("twin", "history", "silence"):
+        check_series(visibility, request.twin_id, _readable_series(visibility, request.twin_id))
     elif kind == "property":
         _check_leaves(visibility, request.twin_id, [request.key])
     elif kind == "parts":
@@ -172,7 +282,7 @@ def check_request(visibility: Visibility[ChainReader], kind: str, request: Any) 
             _check_leaves(visibility, part.twin_id, part.keys)
 
 
-def check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> None:
+def _check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> None:
     """Refuses a claim that holds something new, or the public totals of a private series."""
     match claim:
         case claims.StateClaim():

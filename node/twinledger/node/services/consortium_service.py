@@ -24,7 +24,7 @@ from twinledger.node.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.node.services import older_clients
+from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.approvals.listing import list_approvals
 from twinledger.node.services.approvals.previewing import preview_approval
 from twinledger.node.services.rendering import identity_message, member_message, origin_message
@@ -161,7 +161,10 @@ class ConsortiumService:
     ) -> pb.PreviewApprovalResponse:
         """Returns an approval, or the parties of a new one, and what executing it would do."""
         with self.chain.snapshot() as state:
-            return preview_approval(request, visibility_of(caller, state), self.chain_id)
+            preview = preview_approval(request, visibility_of(caller, state), self.chain_id)
+        if caller.lacks_protocol_3:
+            before_protocol_3.use_known_preview(preview, caller.protocol)
+        return preview
 
 
 def _rule_names(state: ChainReader, request: pb.ListRulesRequest) -> Iterator[str]:

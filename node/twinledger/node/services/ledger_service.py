@@ -133,9 +133,8 @@ class LedgerService:
                 response = simulate(request, visibility, self.chain_id)
             except LedgerError as error:
                 raise before_protocol_3.known_error(error, caller.protocol) from None
-            before_protocol_3.use_known_code(response.receipt, caller.protocol)
-            for twin in response.before if caller.lacks_protocol_3 else ():
-                before_protocol_3.check_twin(visibility, twin.twin_id)
+        if caller.lacks_protocol_3:
+            before_protocol_3.use_known_simulation(response, caller.protocol)
         for twin in (*response.before, *response.after) if caller.is_outdated else ():
             older_clients.check_twin(twin)
         return response

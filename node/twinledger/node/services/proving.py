@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import cast
 
 from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.block import executed_transactions
@@ -25,7 +24,6 @@ from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.store import ChainStore
-from twinledger.twins.visibility import Visibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 
@@ -150,16 +148,10 @@ class Proving:
 
 def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
     """Returns a claim that the caller may have, and understands."""
-    try:
-        claim = permitted.claim(kind, request)
-    except LedgerError as error:
-        if caller.lacks_protocol_3 and error.code is Code.SERIES_IS_PRIVATE:
-            raise before_protocol_3.series_refusal(error.detail) from None
-        raise
     if caller.lacks_protocol_3:
-        visibility = cast("Visibility[ChainReader]", permitted.visibility.visibility)
-        before_protocol_3.check_request(visibility, kind, request)
-        before_protocol_3.check_claim(visibility, claim)
+        claim = before_protocol_3.known_claim(permitted, kind, request)
+    else:
+        claim = permitted.claim(kind, request)
     if caller.is_outdated:
         older_clients.check_claim(claim, permitted.builder, caller.now_us())
     return claim

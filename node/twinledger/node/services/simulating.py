@@ -8,7 +8,6 @@ everything that follows from that may be returned. docs/design/twins.md has the 
 There is one exception. A client asks which paths are private by simulating null for them, before it
 hands their values to another member's node. So null for a private path is PROPERTY_IS_PRIVATE
 before any other fault, also for a caller who may only write there: submitting would tell it too.
-A `record` of a single sample at the time 1 asks likewise whether its series is private.
 """
 
 import logging
@@ -51,7 +50,7 @@ from twinledger.twins.operations.exposure import (
     undeclared_detail,
     undeclared_value,
 )
-from twinledger.twins.operations.series_exposure import exposed_value, has_default, has_private_name
+from twinledger.twins.operations.series_exposure import exposed_value, has_private_name
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.private.collections import COLLECTIONS
 from twinledger.twins.reading import find_twin, load_twin
@@ -59,7 +58,6 @@ from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import block_pb2, operation_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
-from twinledger.v1.telemetry_pb2 import Record
 
 logger = logging.getLogger(__name__)
 _PRIVATE_SINCE: Final = 3
@@ -101,7 +99,6 @@ def simulate_signed(
     code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
     if settled.refusal:
         answers = [] if is_public else [*islice(_series_nulls(transaction, visibility), 1)]
-        answers += islice(_series_questions(transaction, visibility), 1)
         if value := _private_null(transaction, visibility, is_public=is_public):
             path = f"{value.change.rule_path} of {value.twin_id}"
             answers.append((value.operation, f"a private property lies at, above or below {path}"))
@@ -164,22 +161,6 @@ def _series_nulls(
             rights.append((Permission.WRITE, value.change.rule_path))
             if any(access.decide(caller, *each).allowed for each in rights):
                 yield value.operation, f"a private series has the name {name} of {twin_id}"
-
-
-def _series_questions(
-    transaction: Transaction, visibility: Visibility[ChainReader]
-) -> Iterator[tuple[int, str]]:
-    """Yields the records that ask about a private series, also one that is not bound yet."""
-    state, caller = visibility.state, visibility.reader
-    for index, it in enumerate(transaction.operations if tallies.has_private(state) else ()):
-        batches = it.value.batches if it.kind.message is Record else []
-        if [tuple(each.times_us) for each in batches] != [(1,)]:
-            continue
-        twin_id, name = it.value.twin_id, batches[0].series
-        if has_default(state, twin_id) or tallies.is_private_series(state, twin_id, name):
-            access = visibility.access(load_twin(state, twin_id))
-            if any(access.decide(caller, each, f"telemetry/{name}").allowed for each in Permission):
-                yield index, f"{name} of {twin_id} is a private series"
 
 
 def _transaction(

@@ -175,9 +175,7 @@ class TwinService:
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
             readable = [visibility.update(update) for update in updates]
             if caller.lacks_protocol_3:
-                before_protocol_3.check_twin(visibility, twin.twin_id)
-                for update in readable:
-                    before_protocol_3.check_operation(update.operation)
+                readable = [before_protocol_3.known_update(visibility, it) for it in readable]
             for update in readable if caller.is_outdated else ():
                 older_clients.check_update(update)
             return pb.GetHistoryResponse(
@@ -224,8 +222,6 @@ class TwinService:
             raise LedgerError(Code.BAD_REQUEST, f"at most {WATCHED_MAX} twins; use a prefix")
         clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
         position = self._start(request)
-        if caller.lacks_protocol_3:
-            await self.readers.run(caller.sender, self._check_watched, request.twin_ids, caller)
         with self.watchers.watching(
             request.twin_ids, request.prefix, segments=request.segments or caller.lacks_protocol_3
         ) as watcher:
@@ -246,11 +242,6 @@ class TwinService:
                 if position.height > newest:
                     updated_at = await watcher.updated(self.cursor_every_s)
                     position = _Position(updated_at or self.notifier.height + 1)
-
-    def _check_watched(self, twin_ids: Iterable[str], caller: Caller) -> None:
-        with self.chain.snapshot() as state:
-            for twin_id in twin_ids:
-                before_protocol_3.check_twin(visibility_of(caller, state), twin_id)
 
     def _next(
         self, watcher: Watcher, caller: Caller, position: _Position, newest: int
@@ -282,23 +273,19 @@ class TwinService:
             lacks_protocol_3 = caller.lacks_protocol_3
             for update, raw in updates:
                 if not update.twin_id:
-                    segment = update.operation.commit_segment
-                    concerns = may_concern(visibility, watcher, segment)
-                    if concerns and lacks_protocol_3:
-                        before_protocol_3.check_watch(visibility, watcher)
-                    elif concerns:
-                        parts.append(raw)
+                    parts.append(_notice(visibility, watcher, caller, Sendable(update, raw)))
                     continue
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
                 readable = visibility.update(update)
+                is_readable = readable is update or readable.HasField("operation")
                 if lacks_protocol_3:
-                    before_protocol_3.check_operation(readable.operation)
+                    readable = before_protocol_3.known_update(visibility, readable)
                 if is_outdated:
                     older_clients.check_update(readable)
                 if readable is update:
                     parts.append(raw)
-                elif readable.HasField("operation"):
+                elif is_readable:
                     parts.append(Sendable.of(readable).raw)
         return b"".join(parts)
 
@@ -381,6 +368,18 @@ def _for_access(caller: Caller, state: ChainReader, twin_id: str) -> Visibility[
     return visibility
 
 
+def _notice(
+    visibility: Visibility[ChainReader], watcher: Watcher, caller: Caller, notice: Sendable
+) -> bytes:
+    """Returns a segment's notice as the caller understands it; empty if it is not for its watch."""
+    if not may_concern(visibility, watcher, notice.update.operation.commit_segment):
+        return b""
+    if not caller.lacks_protocol_3:
+        return notice.raw
+    withheld = before_protocol_3.known_notice(visibility, watcher, notice.update)
+    return Sendable.of(withheld).raw if withheld else b""
+
+
 def _read_twin(
     visibility: Visibility[ChainReader], request: pb.GetTwinRequest, caller: Caller
 ) -> bytes:
@@ -392,7 +391,7 @@ def _read_twin(
         message = _visible_twin(visibility, state, twin)
         response = pb.GetTwinResponse(twin=message, height=state.applied_height or 0)
     if caller.lacks_protocol_3:
-        before_protocol_3.check_twin(visibility, twin.twin_id)
+        before_protocol_3.hide_series(response.twin)
     if caller.is_outdated:
         older_clients.check_twin(response.twin)
     return serialized(response)

@@ -35,6 +35,7 @@ from typing import Self
 
 from twinledger.consensus import Index, NodeId
 from twinledger.consortium.files.genesis import Genesis, chain_id
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY, Protocol
 from twinledger.files import paths
 from twinledger.files.durable import sync_directory
 from twinledger.ledger.errors import Code, LedgerError
@@ -240,10 +241,18 @@ class DataFolder:
             heads = HeadBook.open(self.path / "heads")
             opened.callback(heads.close)
             self._complete_book(heads, chain)
+            self.note_protocol(chain.get(PROTOCOL_KEY))
             opened.pop_all()
         self.disk.refill()
         self._compact(log, chain.applied_height or 0)
         return Stores(log, chain, heads, head_mark)
+
+    def note_protocol(self, leaf: bytes | None) -> None:
+        """Shuts out release 1.1.0 if the protocol's leaf says that version 3 has begun."""
+        if leaf and Protocol.decode(leaf).reads_as_2:
+            record = decode_folder(_read(file := self.path / "folder"))
+            if not record.has_protocol_3:
+                write_durably(file, encode_folder(replace(record, has_protocol_3=True)))
 
     @property
     def next_signer(self) -> NextSigner:

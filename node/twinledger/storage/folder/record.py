@@ -10,6 +10,9 @@ unknown format from a damaged file.
     chain 64 hex digits
     sha256 64 hex digits
 
+From the first block of protocol 3, the second line ends with `, protocol 3`. That shuts out release
+1.1.0, which would take that protocol for its own (``governance.protocol``).
+
 `boot` ends with the same line; the line before it counts the starts of the node:
 
     boot NUMBER
@@ -26,6 +29,7 @@ from twinledger.storage.disk.failure import damaged
 from twinledger.storage.folder.migrations import FORMAT
 
 _FIRST_LINE: Final = "twinledger data folder"
+_PROTOCOL_3: Final = ", protocol 3"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +39,13 @@ class FolderRecord:
     node_id: NodeId
     chain_id: bytes
     version: int
+    has_protocol_3: bool = False
 
 
 def encode_folder(record: FolderRecord) -> bytes:
     """Returns the file's content."""
     text = (
-        f"{_FIRST_LINE}\nformat {record.version}\n"
+        f"{_FIRST_LINE}\nformat {record.version}{_PROTOCOL_3 * record.has_protocol_3}\n"
         f"node {record.node_id}\nchain {record.chain_id.hex()}\n"
     ).encode()
     return text + _last_line(text)
@@ -53,7 +58,7 @@ def decode_folder(content: bytes) -> FolderRecord:
         LedgerError: DATA_DAMAGED; FORMAT_UNKNOWN if it is intact but of a format that is not known.
     """
     lines = _checked_lines("folder", content)
-    number = lines[1].removeprefix("format ")
+    number = lines[1].removeprefix("format ").removesuffix(_PROTOCOL_3)
     if lines[0] != _FIRST_LINE or not number.isdecimal() or not FORMAT.knows(int(number)):
         raise LedgerError(
             Code.FORMAT_UNKNOWN,
@@ -61,7 +66,8 @@ def decode_folder(content: bytes) -> FolderRecord:
             f"this one says '{lines[1]}'",
         )
     node_id, chain_id = lines[2].removeprefix("node "), lines[3].removeprefix("chain ")
-    return FolderRecord(NodeId(node_id), bytes.fromhex(chain_id), int(number))
+    has_protocol_3 = lines[1].endswith(_PROTOCOL_3)
+    return FolderRecord(NodeId(node_id), bytes.fromhex(chain_id), int(number), has_protocol_3)
 
 
 def encode_boot(boot: int) -> bytes:

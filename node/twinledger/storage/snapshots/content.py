@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from twinledger.consortium.configuration import load_configuration
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.limits import RANGES
@@ -27,7 +28,7 @@ from twinledger.storage.chain.records import (
 )
 from twinledger.storage.log.records import Position
 from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest
+from twinledger.storage.snapshots.format import CHUNK_BYTES, FORMAT, FORMAT_OF_PROTOCOL_3, Manifest
 
 CONSORTIUMS: Final = b"c"
 HEADERS: Final = b"h"
@@ -124,6 +125,7 @@ def take_snapshot(
         configuration=load_configuration(chain).encode(),
         kinds=b"",
         chunks=(),
+        format=FORMAT_OF_PROTOCOL_3 if load_protocol(chain).reads_as_2 else FORMAT,
     )
     earlier = _earlier(folder, chain)
     writer = folder.start_writing()

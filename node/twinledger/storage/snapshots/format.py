@@ -12,6 +12,8 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT: Final = 1
+FORMAT_OF_PROTOCOL_3: Final = 3
+"""The same format. Its number shuts out release 1.1.0, which would go on under protocol 2."""
 CHUNK_BYTES: Final = 1 << 20
 """The most that a chunk holds. A larger record gets a chunk of its own."""
 TRAILING: Final = 1024
@@ -36,6 +38,7 @@ class Manifest:
         configuration: Raft's configuration after it, in consensus' own encoding.
         kinds: The kind of each chunk's records, one byte each.
         chunks: The hash of each chunk.
+        format: The number of its format.
     """
 
     chain_id: bytes
@@ -46,12 +49,13 @@ class Manifest:
     configuration: bytes
     kinds: bytes
     chunks: tuple[bytes, ...]
+    format: int = FORMAT
 
     def encode(self) -> bytes:
         """Returns the manifest's bytes."""
         return encode(
             {
-                "format": FORMAT,
+                "format": self.format,
                 "chain_id": self.chain_id,
                 "height": self.height,
                 "term": self.term,
@@ -81,7 +85,7 @@ class Manifest:
             raise snapshot_invalid(f"its manifest: {error.detail}") from error
         match fields:
             case {
-                "format": int(1),
+                "format": int(1 | 3) as number,
                 "chain_id": bytes(chain_id),
                 "height": int(height),
                 "term": int(term),
@@ -107,6 +111,7 @@ class Manifest:
                         configuration=configuration,
                         kinds=kinds,
                         chunks=split,
+                        format=int(number),
                     )
         raise snapshot_invalid("its manifest is not well-formed")
 
