@@ -27,13 +27,22 @@ def _protocol_3(site: Site) -> None:
     asyncio.run(upgrade())
 
 
-def test_a_read_is_refused_with_the_advice_to_use_rest(client: Client, ledger: SyncLedger, twin):
-    ledger.submit(op.create_twin(twin), op.bind_series(twin, ["pulse"], READERS))
-    client.call("update", twin=twin, set={"note": "a read after this write sees the series"})
-    for call, argument in (("get", "twin"), ("history", "twin"), ("list", "prefix")):
-        with fails("PROTOCOL_UNKNOWN") as caught:
-            client.call(call, **{argument: twin})
-        assert "use REST" in str(caught.value), call
+@pytest.mark.parametrize("verify", [False, True])
+def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_one(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, verify: bool
+):
+    time_us = 1_735_732_800_000_000
+    ledger.submit(op.create_twin(twin), op.record(twin, {"pulse": [(time_us, 60)]}))
+    ledger.submit(op.bind_series(twin, ["pulse"], READERS))
+    with site.connect(driver, verify=verify) as client:
+        cursor = client.call("update", twin=twin, set={"note": "later reads see it"})["cursor"]
+        client.call("watch", prefix=twin, after=cursor)
+        ledger.twins.record(twin, {"pulse": [(time_us + 1, 61)]}, readers=READERS)
+        twins = client.call("get", twin=twin), *client.call("list", prefix=twin)
+        assert [each["series"] for each in twins] == [[], []]
+        for call, arguments in (("history", {"twin": twin}), ("watched", {"count": 1})):
+            with pytest.raises(ClientError, match=r"is withheld|has a private series"):
+                client.call(call, **arguments)
 
 
 @pytest.mark.parametrize("by_default", [False, True])
@@ -91,16 +100,6 @@ def test_a_node_of_an_earlier_release_still_gets_samples(
     ledger.twins.create(twin)
     with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as other:
         other.call("record", twin=twin, samples=SAMPLES)
-
-
-def test_a_watch_ends_when_a_series_turns_private(
-    site: Site, driver: Driver, ledger: SyncLedger, twin: str
-):
-    with site.connect(driver) as watcher:
-        watcher.call("watch", prefix=twin, after=watcher.call("create", twin=twin)["cursor"])
-        ledger.twins.record(twin, {"pulse": [(1_735_732_800_000_000, 61)]}, readers=READERS)
-        with fails("PROTOCOL_UNKNOWN"):
-            watcher.call("watched", count=1)
 
 
 def test_every_operation_of_protocol_3_gets_the_same_verdict(client: Client, site: Site):

@@ -4,13 +4,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from tests.support.execution.protocol_3 import THEM, US, slots
+from tests.support.execution.transactions import passing
 from tests.support.proofs.files import ProofFile
 from tests.support.proofs.holder import DAY, Holder
 from tests.support.proofs.world import witness_key
 from twinledger.client import operations as op
+from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.content.statement import Statement
-from twinledger.proofs.building.reads import parts_claim
+from twinledger.proofs.building.reads import parts_claim, state_claim
 from twinledger.proofs.erasures import encode_erasure
 
 PATH = "reported/name"
@@ -26,8 +28,9 @@ def erasure_files() -> Iterator[tuple[ProofFile, str]]:
     old_head = it.file("", it.builder().head_claim()).raw
     it.do(op.unshare_series("pump", ["flow"], [THEM]))
     it.do(op.erase_series("pump", ["heat"]), op.erase_content("pump", PATH))
+    height = it.size - 1
     keys = [f"content/{PATH}".encode(), b"private/telemetry/flow", b"private/telemetry/heat"]
-    claims = parts_claim(it.builder(), {"pump": keys}, it.size - 1), it.builder().head_claim()
+    claims = parts_claim(it.builder(), {"pump": keys}, height), it.builder().head_claim()
     bundles, chain_id, words = [it.file("", each).raw for each in claims], it.genesis.chain_id, {}
     for member in ("maker", "utility"):
         usual = {"chain_id": chain_id, "member": member, "time_us": it.now_us}
@@ -47,11 +50,13 @@ def erasure_files() -> Iterator[tuple[ProofFile, str]]:
     yield file("in another order", bundles[::-1]), "PROOF_INVALID"
     yield file("with an old head", [bundles[0], old_head]), "PROOF_INVALID"
     yield file("without statements", signed={}), "ERASURE_UNCONFIRMED"
+    for name, later, verdict in _after_changes_of_keys(it):
+        yield file(name, [bundles[0], *later]), verdict
     for about, signer, fields in (
         (("maker", flow), "utility", {}),
-        (("maker", flow), "maker", {"destroyed": it.size - 3}),
+        (("maker", flow), "maker", {"destroyed": height - 2}),
         (("maker", flow), "maker", {"collection": heat}),
-        (("maker", heat), "maker", {"destroyed": it.size - 2}),
+        (("maker", heat), "maker", {"destroyed": height - 1}),
         (("maker", heat), "maker", {"height": 1}),
         (("maker", heat), "maker", {"chain_id": bytes(32)}),
         (("maker", PATH), "maker", {"destroyed": 1}),
@@ -62,3 +67,16 @@ def erasure_files() -> Iterator[tuple[ProofFile, str]]:
     ):
         wrong = replace(words[about], **fields).sign(witness_key(f"{signer}-1"))
         yield file(f"{about} {fields}", signed=signed | {about: wrong}), "ERASURE_UNCONFIRMED"
+
+
+def _after_changes_of_keys(it: Holder) -> Iterator[tuple[str, list[bytes], str]]:
+    it.replace_voter("maker", "maker-2")
+    yield "by a previous key", [it.file("", it.builder().head_claim()).raw], "PROVEN"
+    it.admit("plant")
+    passing(it, RemoveMember("maker"))
+    it.note_change()
+    it.remove("plant")
+    claims = it.builder().head_claim(), state_claim(it.builder(), [b"dead-member/maker"], None)
+    head, left = (it.file("", each).raw for each in claims)
+    yield "by a member that left", [head, left], "PROVEN"
+    yield "without its last keys", [head], "ERASURE_UNCONFIRMED"

@@ -12,12 +12,13 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.wording.phrases import moment, name, plural
 
 if TYPE_CHECKING:
+    from twinledger.proofs.series import result as series_result
     from twinledger.proofs.wording import overviews, summaries
 else:
+    series_result = deferred("twinledger.proofs.series.result")
     overviews = deferred("twinledger.proofs.wording.overviews")
     summaries = deferred("twinledger.proofs.wording.summaries")
 
@@ -39,7 +40,7 @@ class CheckedClaim:
     statements: tuple[str, ...]
     not_proven: tuple[str, ...]
     facts: dict[str, Any]
-    series: ProvenSeries | None = None
+    series: series_result.ProvenSeries | None = None
     summary: tuple[str, ...] = ()
 
 

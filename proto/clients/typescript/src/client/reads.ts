@@ -158,11 +158,11 @@ export class Reads {
   }
 
   /** Throws ANSWER_UNPROVEN if the caller may read everything, since a denial is then a lie. */
-  async checkDenial(limit: Limit): Promise<void> {
+  async checkDenial(limit: Limit, advice = ""): Promise<void> {
     const { name } = this.session.nodes.caller.identity;
     const raw = await this.#state(`identity/${name}`, limit);
     if (raw && READ_EVERYTHING.includes(stored(raw, fields({ role: int }), "an identity").role)) {
-      throw unproven(`${name} may read everything, but was refused`);
+      throw unproven(`${name} may read everything, but was refused${advice}`);
     }
   }
 

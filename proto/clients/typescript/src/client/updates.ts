@@ -120,7 +120,8 @@ async function rebuilt(
   limit: Limit,
 ): Promise<UpdateMessage[]> {
   const updates = reported.map((each) => provenUpdate(each, proven));
-  if (updates.some((each) => each.withheld)) await reads.checkDenial(limit);
+  const advice = "; if a twin has a private series, use REST or verify: false";
+  if (updates.some((each) => each.withheld)) await reads.checkDenial(limit, advice);
   return updates;
 }
 
@@ -271,8 +272,10 @@ export class Watch {
       (each, index) =>
         each.height === first.height && each.index >= (positions[index - 1] ?? each).index,
     );
+    // Each segment of a private series is a withheld update without a version.
+    const versions = updates.filter((each) => each.version || !each.withheld);
     const isRepeated =
-      new Set(updates.map((each) => `${each.twinId} ${each.version}`)).size < updates.length;
+      new Set(versions.map((each) => `${each.twinId} ${each.version}`)).size < versions.length;
     if (!isOrdered || isRepeated || comparePositions(first, after) <= 0)
       throw unproven("the updates are not in order");
     const isWatched = ({ twinId }: UpdateMessage) =>
