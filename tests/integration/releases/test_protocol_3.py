@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cli.user import until
 from tests.support.releases.programs import ROOT, Program, program
-from twinledger.client import Permission, Role, proofs
+from twinledger.client import Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
 from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
@@ -161,6 +161,3 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
             line = f"mirror status {options}"
             until(lambda: new.ask(line)[1][0].get("height") == height + 1, "the upgraded mirror")
             new.run(f"mirror check {options}")
-
-
-@OF_1_1_0
