@@ -1,6 +1,7 @@
 """`twinledger node backup` and `node restore`: save a chain, and make a data folder from it."""
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -20,6 +21,9 @@ from twinledger.cli.shell.output import (
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
+
+if TYPE_CHECKING:
+    from twinledger.node.configuration import Configuration
 
 _NOT_CERTIFIED = (
     "The node has no certified head from which a recovery could go on with these blocks. Repeat the"
@@ -86,12 +90,7 @@ def backup(
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import (
-        PRIVATE,
-        back_up_content,
-        has_content,
-        loss_warnings,
-    )
+    from twinledger.maintenance.content_backup import PRIVATE
     from twinledger.maintenance.live_backup import back_up_running
     from twinledger.node.configuration import load
 
@@ -110,11 +109,9 @@ def backup(
         warnings += doubt_warnings(out, _WHAT_TO_DO)
         about = {"current": is_current, "certified_at_us": saved.certified_at_us}
         # After the blocks, so that it has all that they commit to.
-        if (count := back_up_content(settings, out) if settings else None) is not None:
-            about["content_items"] = count
-        elif has_content(out):
-            warnings.append(_CONTENT_LEFT)
-        warnings += loss_warnings(settings, out) if settings else []
+        count, of_content = _back_up_content(settings, out)
+        about |= {} if count is None else {"content_items": count}
+        warnings += of_content
     if wants_json():
         print_json({"backup": out, "height": height} | about | warnings_json(warnings))
     else:
@@ -127,6 +124,15 @@ def backup(
             click.echo(_CONTENT_SAVED.format(folder=out / PRIVATE, items=items, command=command))
     if is_current is False and not allow_behind:
         click.get_current_context().exit(1)
+
+
+def _back_up_content(settings: "Configuration | None", out: Path) -> tuple[int | None, list[str]]:
+    """Returns the number of items in the backup if they were asked for, and warnings."""
+    from twinledger.maintenance.content_backup import back_up_content, has_content, loss_warnings
+
+    if settings is None:
+        return None, [_CONTENT_LEFT] if has_content(out) else []
+    return back_up_content(settings, out), loss_warnings(settings, out)
 
 
 def doubt_warnings(folder: Path, advice: str = "Look for a newer backup.") -> list[str]:

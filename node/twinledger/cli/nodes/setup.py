@@ -1,6 +1,7 @@
 """`twinledger node setup`: from a signed genesis file or an admission to a node that can run."""
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,6 +19,9 @@ from twinledger.cli.shell.output import (
 from twinledger.files.signed_files import load_genesis_copies
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+
+if TYPE_CHECKING:
+    from twinledger.maintenance.node_setup import NodeSetup
 
 
 @exampled_command(
@@ -73,10 +77,18 @@ def setup(
         print_json({**about, **files, "listen": listen.model_dump()} | warnings_json(warnings))
         return
     print_warnings(warnings)
+    _print_node(node, genesis.chain_id, profile, is_merged=len(genesis_files) > 1)
+    if chain_id is None:
+        click.echo("Confirm the chain id with the other members over another channel.")
+    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
+
+
+def _print_node(node: "NodeSetup", chain_id: bytes, profile: Path, *, is_merged: bool) -> None:
+    listen, folder = node.settings.listen, profile.parent
     print_fields(
         [
             ("node", node.settings.node.id),
-            ("chain id", genesis.chain_id.hex()),
+            ("chain id", chain_id.hex()),
             ("listens for peers", listen.peer),
             ("listens for clients", listen.client),
             ("data folder", node.settings.node.data_dir),
@@ -91,11 +103,8 @@ def setup(
             "Behind a tunnel or a proxy all callers share one address, so one that floods the node"
             " blocks them all. Let only the members' addresses in (docs/operations/tunnel.md)."
         )
-    if len(genesis_files) > 1:
+    if is_merged:
         click.echo(
             f"Send {folder / 'genesis.json'} to the other founders: it has all signatures."
             " The draft and the signed copies are no longer needed."
         )
-    if chain_id is None:
-        click.echo("Confirm the chain id with the other members over another channel.")
-    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
