@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 import zlib
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from hashlib import sha256
@@ -77,7 +78,7 @@ def write_file(
         parts.update([each.key & PART_MASK for each in group])
         digest.update(raw)
         write(raw)
-    ending, root = _ending(rows), _checked_root(rows, limits)
+    ending, root = _ending(rows), _checked_tree(rows, limits).root
     if sum(each.length for each in rows) + len(ending) > limits.file_bytes:
         raise bad_segment("it exceeds a limit")
     digest.update(ending)
@@ -126,8 +127,8 @@ def _ending(rows: list[PageRow]) -> bytes:
     return b"".join([_ROW.pack(*each) for each in rows]) + _END.pack(len(rows), _MAGIC)
 
 
-def _checked_root(rows: list[PageRow], limits: FileLimits) -> bytes:
-    """Returns the root over a directory, or raises BAD_SEGMENT."""
+def _checked_tree(rows: list[PageRow], limits: FileLimits) -> tree.Tree:
+    """Returns the tree over a directory, or raises BAD_SEGMENT."""
     if (
         not 0 < len(rows) <= limits.pages
         or sum(each.samples for each in rows) > limits.samples
@@ -143,7 +144,7 @@ def _checked_root(rows: list[PageRow], limits: FileLimits) -> bytes:
         if not (0 < row.leaves <= LEAVES_MAX and is_subtree and row.node[:8] <= row.node[8:16]):
             raise bad_segment("its directory is malformed")
         position += size
-    return tree.join_subtrees((each.node, each.leaves, None) for each in rows)[0]
+    return tree.Tree([each.node for each in rows], [each.leaves for each in rows])
 
 
 class SegmentFile:
@@ -183,7 +184,8 @@ class SegmentFile:
         self._offsets = list(accumulate((each.length for each in self.rows), initial=0))
         if self._offsets[-1] != start:
             raise bad_segment("its directory is malformed")
-        if _checked_root(self.rows, limits if is_original else erased_limits(limits)) != root:
+        self._tree = _checked_tree(self.rows, limits if is_original else erased_limits(limits))
+        if self._tree.root != root:
             raise bad_segment("it does not match its root")
 
     @classmethod
@@ -226,19 +228,24 @@ class SegmentFile:
 
     def pages(self, keys: Sequence[int] | None = None) -> Iterator[tuple[bytes, Page | None]]:
         """Yields each node and page; or only those that could hold one of some ascending keys."""
-        for number, row in enumerate(self.rows):
-            if keys is None or tree.meets(row.node, keys):
-                yield row.node, self.page(number)
+        for number in range(len(self.rows)) if keys is None else self.pages_with(keys):
+            yield self.rows[number].node, self.page(number)
+
+    def pages_with(self, keys: Sequence[int]) -> list[int]:
+        """Returns the numbers of the pages that could hold one of some ascending keys."""
+        if not keys:
+            return []
+        first, end = (bisect_left(self.rows, (it.to_bytes(8),)) for it in (keys[0], keys[-1] + 1))
+        return [at for at in range(max(first - 1, 0), end) if tree.meets(self.rows[at].node, keys)]
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
         """Returns the excerpt for some ascending keys. Blanks and unreadable pages are cut off."""
 
-        def subtree(number: int, row: PageRow) -> tree.Subtree:
-            page = self.page(number) if tree.meets(row.node, keys) else None
-            return row.node, row.leaves, None if page is None else page.excerpt(keys, shows_body)
+        def open_page(node: bytes) -> list[bytes]:
+            page = self.page(bisect_left(self.rows, (node,)))
+            return page.excerpt(keys, shows_body) if page else []
 
-        subtrees = map(subtree, range(len(self.rows)), self.rows)
-        return tree.excerpt_of(tree.join_subtrees(subtrees, keys))
+        return self._tree.excerpt(keys, open_page)
 
     def holds_any(self, slots: Sequence[int]) -> bool:
         """Returns whether `without` would change the file, given ascending slots."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import struct
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import reduce
 from operator import add
@@ -19,6 +20,8 @@ from twinledger.twins.series.corrections import SampleChange
 
 SALT_BYTES: Final = 16
 NUMBER_TYPES: Final = frozenset({int, float})
+_FINITE: Final = 2.0**63
+"""Every int and double of a smaller magnitude has an encoding."""
 
 
 def bad_segment(detail: str) -> LedgerError:
@@ -53,8 +56,6 @@ class Leaf:
 
     def _figures(self) -> list[Any]:
         numbers = values = self.values
-        if len(values) == 1 and type(only := values[0]) is float:  # most leaves of a wide plant
-            return [1, 1, only, only, 0.0 + only, len(self.notes)]
         if not NUMBER_TYPES.issuperset(map(type, values)):
             numbers = [each for each in values if type(each) in NUMBER_TYPES]
         least, greatest = min(numbers, default=None), max(numbers, default=None)
@@ -73,7 +74,37 @@ class Leaf:
         """Returns its node in the tree."""
         if self.blank:
             return self.key.to_bytes(8) * 2 + self.blank
+        if len(self.values) == 1 and not (self.notes or self.segments):
+            value = self.values[0]
+            if (faster := ONE_NUMBER.get(type(value))) and -_FINITE < value < _FINITE:
+                return faster(self.key, salt, self.times_us[0], value)
         return leaf_node(self.key, self.summary(salt))
+
+
+def _one_number(tag: bytes, code: str) -> Callable[[int, bytes, int, Any], bytes]:
+    """Returns a faster `Leaf.node` for one int or double, as in most leaves of a wide plant.
+
+    Their encodings differ only in some fields, so it fills those in between the constant bytes.
+    """
+    body, summary = encode([bytes(16), [0], [0], [], []]), encode([[1, 1, 0, 0, 0.0, 0], bytes(32)])
+    to_salt, to_time, to_value, rest = body[:10], body[26:32], body[40:45] + tag, body[54:]
+    to_min, to_sum, to_hash = summary[:28] + tag, summary[46:47], summary[55:69]
+    pack_body = struct.Struct(f">10s16s6sq6s{code}").pack
+    pack_figures = struct.Struct(f">x8s29s{code}c{code}cd14s").pack
+
+    def node(number: int, salt: bytes, time_us: int, value: Any) -> bytes:
+        key = number.to_bytes(8)
+        start = pack_body(to_salt, salt, to_time, time_us, to_value, value)
+        figures = pack_figures(key, to_min, value, tag, value, to_sum, 0.0 + value, to_hash)
+        return key + key + sha256_of(figures, sha256_of(domains.SEGMENT_LEAF, start, rest))
+
+    return node
+
+
+ONE_NUMBER: Final = {
+    int: _one_number(encode(0)[:1], "q"),
+    float: _one_number(encode(0.0)[:1], "d"),
+}
 
 
 def leaf_node(key: int, summary: bytes) -> bytes:

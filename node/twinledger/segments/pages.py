@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import secrets
+import struct
+from bisect import bisect_left
 from collections.abc import Container, Iterator, Sequence, Sized
+from functools import cached_property
 from hashlib import shake_128
 from itertools import accumulate, chain
 from typing import Any, Final
@@ -11,7 +15,7 @@ from typing import Any, Final
 from twinledger.ledger.canonical import decode, encode
 from twinledger.segments import columns, tree
 from twinledger.segments.columns import OTHERS, pack_column, unpack_column
-from twinledger.segments.leaves import SALT_BYTES, Leaf, bad_segment
+from twinledger.segments.leaves import ONE_NUMBER, SALT_BYTES, Leaf, bad_segment
 from twinledger.twins.private.keys import slot_of
 
 LEAVES_MAX: Final = 256
@@ -35,9 +39,11 @@ class Page:
         """Takes the salts as they are packed, or draws new ones. Raises a LedgerError."""
         self.leaves = leaves
         self._packed_salts = salts or b"\x00" + secrets.token_bytes(_SEED_BYTES)
-        self._salts = _unpack_salts(self._packed_salts, leaves)
+        each_salt = iter(_unpack_salts(self._packed_salts, sum([not it.blank for it in leaves])))
+        self._salts = [b"" if leaf.blank else next(each_salt) for leaf in leaves]
         self._nodes = list(map(Leaf.node, leaves, self._salts))
-        self.node = tree.root_of_leaves(self._nodes)
+        self._tree = tree.Tree(self._nodes)
+        self.node = self._tree.root
 
     def without(self, slots: Container[int]) -> Page:
         """Returns the page with blanks for the leaves of some bindings; itself if it has none.
@@ -55,17 +61,20 @@ class Page:
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
         """Returns the excerpt for some ascending keys. A blank is cut off."""
-        wanted = set(keys)
 
-        def subtree(leaf: Leaf, salt: bytes, node: bytes) -> tree.Subtree:
-            if leaf.key not in wanted or leaf.blank:
-                return node, 1, None
+        def open_leaf(node: bytes) -> list[bytes]:
+            position = bisect_left(self._nodes, node)
+            leaf, salt = self._leaf(position), self._salts[position]
+            if leaf.blank:
+                return []
             if shows_body(leaf):
-                return node, 1, [tree.BODY + node[:8] + leaf.body(salt)]
-            return node, 1, [tree.SUMMARY + node[:8] + leaf.summary(salt)]
+                return [tree.BODY + node[:8] + leaf.body(salt)]
+            return [tree.SUMMARY + node[:8] + leaf.summary(salt)]
 
-        subtrees = map(subtree, self.leaves, self._salts, self._nodes)
-        return tree.excerpt_of(tree.join_subtrees(subtrees, keys))
+        return self._tree.excerpt(keys, open_leaf)
+
+    def _leaf(self, position: int) -> Leaf:
+        return self.leaves[position]
 
     def pack(self) -> bytes:
         """Returns its bytes, not yet compressed."""
@@ -110,11 +119,13 @@ class Page:
             raise bad_segment("a page is malformed")
         times = unpack_column(times, samples)
         segments = unpack_column(segments, samples if segments else 0)
-        spans = list(map(slice, accumulate(counts, initial=0), accumulate(counts)))
         is_uniform = len(set(kinds)) == 1 and kinds[0] < OTHERS and not rest
         values = []
         if is_uniform:
             values = columns.from_numbers(kinds[0], unpack_column(numbers, samples))
+            if set(counts) == {1} and not segments and all(map(math.isfinite, values)):
+                return _WidePage(keys, times, values, salts)
+        spans = map(slice, accumulate(counts, initial=0), accumulate(counts))
         result = [
             Leaf(key, times[span], values[span], segments[span], [])
             for key, span in zip(keys, spans, strict=True)
@@ -124,15 +135,31 @@ class Page:
         return cls(result, salts)
 
 
-def _unpack_salts(raw: bytes, leaves: list[Leaf]) -> list[bytes]:
-    count = sum([not each.blank for each in leaves])
+class _WidePage(Page):
+    """A page with one finite number in each leaf. An excerpt makes only the leaves that it has."""
+
+    def __init__(self, keys: list[int], times: list[int], values: list[Any], salts: bytes) -> None:
+        self._keys, self._times, self._values = keys, times, values
+        self._packed_salts, self._salts = salts, _unpack_salts(salts, len(keys))
+        self._nodes = list(map(ONE_NUMBER[type(values[0])], keys, self._salts, times, values))
+        self._tree = tree.Tree(self._nodes)
+        self.node = self._tree.root
+
+    @cached_property
+    def leaves(self) -> list[Leaf]:  # type: ignore[override]
+        return list(map(self._leaf, range(len(self._keys))))
+
+    def _leaf(self, position: int) -> Leaf:
+        return Leaf(self._keys[position], [self._times[position]], [self._values[position]], [], [])
+
+
+def _unpack_salts(raw: bytes, count: int) -> list[bytes]:
     size, salts = count * SALT_BYTES, raw[1:]
     if raw[0] == 0 and len(salts) == _SEED_BYTES:
         salts = shake_128(salts).digest(size)
     elif raw[0] != 1 or len(salts) != size:
         raise bad_segment("a page's salts are malformed")
-    each_salt = iter([salts[start : start + SALT_BYTES] for start in range(0, size, SALT_BYTES)])
-    return [b"" if leaf.blank else next(each_salt) for leaf in leaves]
+    return list(struct.unpack(f"{SALT_BYTES}s" * count, salts))
 
 
 def _numbers_of(leaves: list[Leaf]) -> tuple[bytearray, list[int]]:

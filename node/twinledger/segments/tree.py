@@ -7,7 +7,9 @@ that a key is absent without showing a neighbour, and no writer can put a key in
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise
 from typing import Final
 
 from twinledger.ledger.canonical import decode
@@ -30,13 +32,6 @@ def parent(left: bytes, right: bytes) -> bytes:
     return left[:8] + right[8:16] + sha256_of(b"\x01", left, right)
 
 
-def root_of_leaves(nodes: list[bytes]) -> bytes:
-    """Returns the node above those of one or more leaves."""
-    while len(nodes) > 1:
-        nodes = [*map(parent, nodes[::2], nodes[1::2]), *nodes[len(nodes) & ~1 :]]
-    return nodes[0]
-
-
 def meets(node: bytes, keys: Sequence[int]) -> bool:
     """Returns whether one of some ascending keys lies in a node's range."""
     first, last = key_range(node)
@@ -44,33 +39,50 @@ def meets(node: bytes, keys: Sequence[int]) -> bool:
     return position < len(keys) and keys[position] <= last
 
 
-Subtree = tuple[bytes, int, list[bytes] | None]
-"""A node, its number of leaves, and its excerpt; None if all of it is cut off."""
+class Tree:
+    """The nodes above one or more leaves or pages, level by level from the lowest."""
 
+    def __init__(self, nodes: list[bytes], sizes: Sequence[int] = ()) -> None:
+        """Takes the nodes of leaves, or of aligned subtrees with their numbers of leaves.
 
-def join_subtrees(subtrees: Iterable[Subtree], keys: Sequence[int] = ()) -> Subtree:
-    """Returns the tree over one or more aligned subtrees, opened as far as it meets the keys."""
-    stack: list[Subtree] = []
+        Raises:
+            LedgerError: BAD_SEGMENT if their keys are out of order.
+        """
+        self._levels: list[tuple[list[bytes], list[bytes]]] = []
+        """Each step's parents, and their children in pairs."""
+        larger = defaultdict[int, list[bytes]](list)
+        for node, size in zip(nodes, sizes, strict=False):
+            larger[(size - 1).bit_length()].append(node)
+        if larger and any(left[8:16] >= right[:8] for left, right in pairwise(nodes)):
+            raise bad_segment("its keys do not ascend")
+        level, nodes = min(larger, default=0), [] if larger else nodes
+        while larger or len(nodes) > 1:
+            if level in larger:  # a node begins with its least key
+                nodes = sorted(nodes + larger.pop(level))
+            parents = list(map(parent, nodes[::2], nodes[1::2]))
+            self._levels.append((parents, nodes))
+            level, nodes = level + 1, parents + nodes[len(nodes) & ~1 :]
+        self.root = nodes[0]
 
-    def join_last_two() -> None:
-        right, left = stack.pop(), stack.pop()
-        node = parent(left[0], right[0])
-        is_open = bool(keys) and meets(node, keys)
-        items = [*excerpt_of(left), *excerpt_of(right), PARENT] if is_open else None
-        stack.append((node, left[1] + right[1], items))
+    def excerpt(self, keys: Sequence[int], open_end: Callable[[bytes], list[bytes]]) -> list[bytes]:
+        """Returns the excerpt for some ascending keys. It visits only the paths to them.
 
-    for subtree in subtrees:
-        stack.append(subtree)
-        while len(stack) > 1 and stack[-1][1] == stack[-2][1]:
-            join_last_two()
-    while len(stack) > 1:
-        join_last_two()
-    return stack[0]
+        `open_end` returns the items of a leaf's or a page's node, or none to cut it off.
+        """
+        return self._items(self.root, len(self._levels), keys, open_end)
 
-
-def excerpt_of(subtree: Subtree) -> list[bytes]:
-    """Returns the items of a subtree's excerpt."""
-    return subtree[2] or [CUT + subtree[0]]
+    def _items(
+        self, node: bytes, top: int, keys: Sequence[int], open_end: Callable[[bytes], list[bytes]]
+    ) -> list[bytes]:
+        if not meets(node, keys):
+            return [CUT + node]
+        for level in reversed(range(top)):
+            parents, children = self._levels[level]
+            at = bisect_left(parents, node)
+            if parents[at : at + 1] == [node]:
+                left = self._items(children[2 * at], level, keys, open_end)
+                return [*left, *self._items(children[2 * at + 1], level, keys, open_end), PARENT]
+        return open_end(node) or [CUT + node]
 
 
 ShowsBody = Callable[[Leaf], bool]

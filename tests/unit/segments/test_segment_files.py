@@ -64,6 +64,36 @@ def test_every_bit_comes_back_also_to_a_reader_written_from_the_specification(se
     assert (second.root_of(read), packed.hours) == (packed.root, 1 << 7)
 
 
+@pytest.mark.parametrize("value", [*ODD, -7, 2**62 + 1])
+def test_a_leaf_of_one_sample_has_the_hash_of_the_specification(value):
+    salt = bytes(range(16))
+    expected = second.root_of([(1 << 24, [salt, [-5], [value], [], []])])
+    leaf = Leaf(1 << 24, [-5], [value])
+    assert leaf.node(salt) == expected
+    packed, raw = pack([leaf])
+    assert exactly(leaves_in(SegmentFile.of(raw, packed.root))) == exactly([leaf])
+
+
+@pytest.mark.parametrize("value", [float("nan"), float("inf"), INT_MAX + 1])
+def test_a_single_value_without_an_encoding_is_refused(value):
+    with pytest.raises(LedgerError):
+        pack([Leaf(1 << 24, [0], [value])])
+
+
+def test_an_excerpt_hashes_its_page_once_and_the_directory_no_more(monkeypatch):
+    packed, raw = pack(Leaf(twin << 24, [0], [1.5]) for twin in range(1, 200))
+    file, parents, parent = SegmentFile.of(raw, packed.root), [], tree.parent
+    monkeypatch.setattr(tree, "parent", lambda *pair: parents.append(pair) or parent(*pair))
+    file.excerpt([1 << 24], lambda _: True)
+    assert len(parents) == file.rows[0].leaves - 1
+
+
+def test_pages_whose_keys_do_not_ascend_have_no_tree():
+    nodes = [Leaf(twin << 24, [0], [1]).node(bytes(16)) for twin in (2, 1)]
+    with pytest.raises(LedgerError, match="do not ascend"):
+        tree.Tree(nodes, [1, 1])
+
+
 def test_the_same_samples_never_have_the_same_hashes():
     first, again = (pack([Leaf(1 << 24, [0], [True])])[0] for _ in range(2))
     assert first.root != again.root

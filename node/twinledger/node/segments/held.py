@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from twinledger.consortium.identities import find_identity
@@ -18,7 +19,7 @@ from twinledger.node.segments.lone_clock import LoneClock
 from twinledger.node.segments.losses import Losses
 from twinledger.segments.files import SEAL, SEGMENT, SegmentFile
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.storage.content.segment_files import Copy, DayId, FileId
+from twinledger.storage.content.segment_files import BLOCK_BYTES, Copy, DayId, FileId
 from twinledger.storage.content.segment_store import SegmentStore
 from twinledger.twins.private.collections import (
     Collection,
@@ -213,13 +214,11 @@ class HeldSegments:
 
     def opened(self, copy: Copy, *, salvage: bool = False) -> SegmentFile:
         """Reads a copy's directory. Raises as `open`."""
-
-        def read(start: int, length: int) -> bytes:
-            return self.read(copy, start, length, salvage=salvage)
-
-        label = copy.label
-        limits = SEAL if label.id.is_seal else SEGMENT
-        return SegmentFile(read, label.size, label.id.root, limits, is_original=label.is_original)
+        label, read = copy.label, partial(self.read, copy, salvage=salvage)
+        root, limits = label.id.root, SEAL if label.id.is_seal else SEGMENT
+        if 0 < label.size <= BLOCK_BYTES:  # or each read would decrypt all of it again
+            return SegmentFile.of(read(0, label.size), root, limits, is_original=label.is_original)
+        return SegmentFile(read, label.size, root, limits, is_original=label.is_original)
 
     def read(self, copy: Copy, start: int, length: int, *, salvage: bool = False) -> bytes:
         """Returns some bytes of a copy, or raises CONTENT_UNAVAILABLE. Damage gets mended."""

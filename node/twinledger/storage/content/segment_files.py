@@ -31,8 +31,8 @@ from twinledger.storage.content.files import (
 )
 from twinledger.storage.content.item import SYNC_EVERY_CHUNKS
 
-_BLOCK_BYTES: Final = 64 << 10
-_STORED_BYTES: Final = _BLOCK_BYTES + 16
+BLOCK_BYTES: Final = 64 << 10
+_STORED_BYTES: Final = BLOCK_BYTES + 16
 _NONCE_BYTES: Final = 12
 """A block's nonce is its number: each key encrypts one file, once."""
 
@@ -122,18 +122,18 @@ class Copy:
         Raises:
             LedgerError: CONTENT_DAMAGED, also if it was replaced; CONTENT_UNAVAILABLE.
         """
-        first, skipped = divmod(start, _BLOCK_BYTES)
+        first, skipped = divmod(start, BLOCK_BYTES)
         end, cipher, blocks = min(start + length, self.label.size), AESGCM(self.key), []
         with as_content_error("read a segment"), self.path.open("rb") as file:
             file.seek(first * _STORED_BYTES)
-            for number in range(first, -(-end // _BLOCK_BYTES)):
+            for number in range(first, -(-end // BLOCK_BYTES)):
                 nonce = number.to_bytes(_NONCE_BYTES)
                 try:
                     blocks.append(cipher.decrypt(nonce, file.read(_STORED_BYTES), None))
                 except InvalidTag:
                     if not salvage:
                         raise LedgerError(Code.CONTENT_DAMAGED, "a segment is altered") from None
-                    blocks.append(bytes(_BLOCK_BYTES))
+                    blocks.append(bytes(BLOCK_BYTES))
         return b"".join(blocks)[skipped : skipped + end - start]
 
 
@@ -162,7 +162,7 @@ class Draft:
         self._digest.update(piece)
         self._pending += piece
         while len(self._pending) > CHUNK_BYTES:
-            chunks = self._blocks * _BLOCK_BYTES // CHUNK_BYTES + 1
+            chunks = self._blocks * BLOCK_BYTES // CHUNK_BYTES + 1
             self._flush(sync=chunks % SYNC_EVERY_CHUNKS == 0)
 
     def finish(self, label: CopyLabel) -> Copy:
@@ -182,9 +182,9 @@ class Draft:
         del self._pending[:CHUNK_BYTES]
         with as_content_error("write a segment"), open(self.path, "ab", opener=_private) as file:
             self._require_room(self.size, len(chunk))
-            for start in range(0, len(chunk), _BLOCK_BYTES):
+            for start in range(0, len(chunk), BLOCK_BYTES):
                 nonce, self._blocks = self._blocks.to_bytes(_NONCE_BYTES), self._blocks + 1
-                file.write(cipher.encrypt(nonce, chunk[start : start + _BLOCK_BYTES], None))
+                file.write(cipher.encrypt(nonce, chunk[start : start + BLOCK_BYTES], None))
             if sync:
                 file.flush()
                 platform.sync(file.fileno())

@@ -18,7 +18,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -42,6 +42,11 @@ _BESIDE_BYTES: Final = 8 << 10
 _DISK_PART: Final = 4
 _LOCKS: Final = 64
 _NOTE_BYTES_MAX: Final = 64 << 20
+
+
+@lru_cache(256)
+def _of_day(folder: Path, day: DayId) -> Path:
+    return folder / f"{day.collection}/{day.day}"
 
 
 @dataclass(kw_only=True)
@@ -70,7 +75,7 @@ class SegmentStore:
     def locked(self, day: DayId) -> Iterator[Path]:
         """Yields a day's folder, which no other thread changes meanwhile."""
         with self._locks[hash(day) % _LOCKS], as_content_error("use its segments"):
-            yield self.folder / f"{day.collection}/{day.day}"
+            yield _of_day(self.folder, day)
 
     # Copies.
 
@@ -168,8 +173,7 @@ class SegmentStore:
         return ItemFiles(*self._folders(day), f"{name}-{generation % 2}")
 
     def _folders(self, day: DayId) -> tuple[Path, Path]:
-        below = f"{day.collection}/{day.day}"
-        return self.folder / below, self.keys_folder / below
+        return _of_day(self.folder, day), _of_day(self.keys_folder, day)
 
     # Listing.
 
