@@ -116,4 +116,5 @@ class Ward:
         """Has a node compare the day with the newest state, and waits for that."""
         node = self.node(member)
         self.run(node.held.holdings.notifier.reached(self.ledger._nodes.height))
-        self.run(node.upkeep._review("test", self.day))
+        self.run(node.held.holdings.notifier.certified(self.ledger._nodes.height))
+        return self.run(node.upkeep._review("test", self.day))

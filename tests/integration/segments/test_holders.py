@@ -3,6 +3,7 @@
 import shutil
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -19,7 +20,7 @@ from twinledger.node.segments import entries as entries_module
 from twinledger.node.segments.lone_clock import LoneClock
 from twinledger.node.segments.mirrors import Mirrors, MirrorWord
 from twinledger.proofs.erasures import decode_erasure, encode_erasure, verify_erasure
-from twinledger.segments.files import SegmentFile
+from twinledger.segments.files import SegmentFile, pack
 from twinledger.segments.leaves import Omission
 from twinledger.testing import TestLedger
 from twinledger.v1.content_pb2 import HolderStatement
@@ -201,6 +202,18 @@ def test_a_poorer_copy_is_better_than_none_and_never_replaces_one_with_more(ward
         assert ward.values("clinic") == values
 
 
+def test_a_copy_is_whole_once_all_that_it_lacks_is_erased(ward):
+    ward.write(10)
+    node, [copy] = ward.node("clinic"), ward.copies("clinic")
+    unshare(ward)
+    ward.until_it_has("insurer", [10, 12])
+    node.held.store.destroy(ward.day, copy.label.id.name, copy)
+    assert not ward.review("clinic")
+    assert not ward.review("clinic")
+    ward.client.submit(operations.erase_series(ward.twins[1], ["pulse"]))
+    assert ward.review("clinic")
+
+
 def test_the_scrub_has_a_damaged_file_fetched_again(ward):
     ward.write(10)
     node, [copy] = ward.node("clinic"), ward.copies("clinic")
@@ -334,6 +347,39 @@ def test_the_files_of_a_collection_that_the_ledger_lacks_are_destroyed(ward):
     assert (store.names(cut_out), ward.values("clinic")) == (set(), [10, 11, 12])
 
 
+def test_segments_stay_until_their_seal_is_certified(ward, monkeypatch):
+    ward.write(10)
+    node = ward.node("clinic")
+    notifier = node.held.holdings.notifier
+    with monkeypatch.context() as patch:
+        behind = SimpleNamespace(certified_height=ward.ledger._nodes.height)
+        patch.setattr(node.held, "holdings", replace(node.held.holdings, notifier=behind))
+        behind.reached = notifier.reached
+        ward.seal(50)
+        ward.answer()
+        ward.run(notifier.reached(ward.ledger._nodes.height))
+        assert not ward.run(node.upkeep._review("test", ward.day))
+        assert 10 in ward.values("clinic")
+    ward.review("clinic")
+    assert ward.values("clinic") == [50, 51, 52]
+
+
+def test_of_the_files_that_a_recovery_cut_off_only_a_seal_of_lost_segments_stays(ward):
+    ward.write(10)
+    ward.client.submit(ward.segment(20)[0])
+    ward.review("clinic")
+    store, [copy] = ward.node("clinic").held.store, ward.copies("clinic")
+    for first, is_seal, height in ((30, False, 10**9), (50, True, 1)):
+        packed, raw = pack(ward.leaves(first))
+        file = copy.label.id._replace(root=packed.root, file=packed.file, is_seal=is_seal)
+        with closing(store.draft(None)) as draft:
+            draft.write(raw)
+            label = copy.label._replace(id=file, height=height, expires_at_us=0)
+            replace(store, epoch=7).keep(draft.finish(label), lambda: True)
+    ward.review("clinic")
+    assert ward.values("clinic") == [10, 11, 12, 50, 51, 52]
+
+
 def test_a_node_that_lost_its_content_still_waits_for_its_mirrors(ward, tmp_path, monkeypatch):
     node = ward.node("clinic")
     store = replace(node.held.store, folder=tmp_path / "c", keys_folder=tmp_path / "k")
@@ -380,6 +426,12 @@ def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger
         disputed.review(member)
         assert 10 in disputed.values(member)
     sealed.until_it_has("clinic", [50, 51, 52])
+    newcomer = sealed.node("insurer")  # it has only the seal, as if it had joined just now
+    sealed.review("insurer")
+    (segment,) = (it for it in sealed.copies("insurer") if not it.label.id.is_seal)
+    newcomer.held.store.destroy(sealed.day, segment.label.id.name, segment)
+    assert sealed.review("insurer")
+    assert sealed.day not in newcomer.upkeep.obstacles
     kept.review("clinic")
     assert "nobody has sealed them" in " ".join(kept.node("clinic").warnings())
     with refused(Code.SERIES_ERASED):

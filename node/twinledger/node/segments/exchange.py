@@ -49,8 +49,10 @@ class Exchange:
     copies: Copies
     channels: HolderChannels
     hello: Callable[[], PeerHello]
-    in_vain: set[tuple[FileId, MemberName]] = field(default_factory=set)
-    """The copies that were partial or false. They are not fetched again until this is cleared."""
+    in_vain: set[tuple[FileId, MemberName | int]] = field(default_factory=set)
+    """The copies that were partial or false. They are not fetched again until this is cleared.
+    The own copy is named by the newest loss, since the next may be all that it lacks.
+    """
     _fetching: "WeakValueDictionary[FileId, asyncio.Lock]" = field(
         default_factory=WeakValueDictionary
     )
@@ -67,10 +69,12 @@ class Exchange:
             present = await holdings.run(party, held.store.find, file)
             if held.is_whole(present):
                 return True
-            if present is not None and (file, holdings.member) not in self.in_vain:
-                if await holdings.run(party, self.copies.recheck, present):
-                    return True
-                self._remember(file, holdings.member)
+            if present is not None:
+                lost = await holdings.run(party, self.copies.lost, day)
+                if (file, lost.height) not in self.in_vain:
+                    if await holdings.run(party, self.copies.recheck, present):
+                        return True
+                    self._remember(file, lost.height)
             others = await holdings.check(party, partial(self.other_holders, day))
             others.sort(key=lambda member: member != label.payer)  # the author's had it first
             for member in self.channels.reliable_first(others):
@@ -100,9 +104,9 @@ class Exchange:
         self._remember(label.id, member)
         return False
 
-    def _remember(self, file: FileId, member: MemberName) -> None:
+    def _remember(self, file: FileId, whose: MemberName | int) -> None:
         if len(self.in_vain) < _REMEMBERED_MAX:
-            self.in_vain.add((file, member))
+            self.in_vain.add((file, whose))
 
     async def download(self, member: MemberName, label: CopyLabel, draft: Draft) -> Copy:
         """Writes one holder's copy into a draft, and returns it unchecked."""

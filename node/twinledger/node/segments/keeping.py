@@ -10,7 +10,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 from twinledger.node.content.channels import HolderChannels
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.resources import Resources, opening_term
+from twinledger.node.resources import Resources
 from twinledger.node.segments.confirming import Confirming
 from twinledger.node.segments.copies import Copies
 from twinledger.node.segments.entries import Entries
@@ -30,9 +30,8 @@ class Segments:
     """The private series of one node. Used by the event loop only."""
 
     def __init__(self, holdings: Holdings, channels: HolderChannels, resources: Resources) -> None:
-        settings, recovery = resources.configuration, resources.recovery
-        epoch = opening_term(recovery) if recovery else 0
-        store = settings.segment_store(holdings.chain_id, holdings.member, epoch)
+        settings = resources.configuration
+        store = settings.segment_store(holdings.chain_id, holdings.member, resources.epoch)
         self._loop = asyncio.get_running_loop()
         self.held = held = HeldSegments(
             holdings=holdings,

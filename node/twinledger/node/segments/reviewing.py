@@ -47,6 +47,8 @@ class Review:
         covered: The number of segments in the newest seal that is here and may be used.
         obstacle: Why the day keeps its segments longer than it should.
         again_at_us: The times at which more may be due.
+        is_uncertified: Whether a seal replaces its segments once its block is certified.
+        is_futile: Whether no other holder is likely to have what is lacking.
     """
 
     held: HeldSegments
@@ -56,6 +58,13 @@ class Review:
     covered: int = 0
     obstacle: Obstacle | None = None
     again_at_us: list[int] = field(default_factory=list)
+    is_uncertified: bool = False
+    is_futile: bool = False
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the day can wait for its next block, its next reader or the next pass."""
+        return (self.is_futile or not self.lacking) and not self.is_uncertified
 
     def run(self, fresh_at_us: int) -> None:
         """Compares, and destroys. The state has all that was committed by `fresh_at_us`."""
@@ -78,12 +87,24 @@ class Review:
             for name, each in named
             if not held.is_whole(copies.get(name)) and self._is_wanted(each, usable)
         ]
+        self.is_futile = bool(self.lacking) and self._is_futile(here)
+        has_segments = any(name in copies for name, it in named if isinstance(it, SegmentEntry))
         for name, _ in named:
             copies.pop(name, None)
         if copies:
             self._destroy(copies, record, base, fresh_at_us)
-        if count < record.segments:
+        if count < record.segments and has_segments:
             self._explain(record, entries[-1].origin.block_time_us)
+
+    def _is_futile(self, here: list[Seal]) -> bool:
+        """Returns True for the only holder, or if the others have long had a seal instead."""
+        held = self.held
+        if len(holders(self.state, held.require(self.state, self.day))) == 1:
+            return True
+        is_old = bool(here) and here[0].time_us + UNDISPUTED_US < held.time_us()
+        return is_old and all(
+            isinstance(each, SegmentEntry) and each.number <= self.covered for each in self.lacking
+        )
 
     def _is_wanted(self, source: Source, usable: list[Seal]) -> bool:
         """Returns False for an older seal that only other members rely on."""
@@ -104,6 +125,9 @@ class Review:
             due_us = seal.time_us + UNDISPUTED_US
             if not members <= set(seal.vouchers) and held.time_us() < due_us:
                 self.again_at_us.append(due_us)
+                continue
+            if seal.height > held.holdings.notifier.certified_height:  # a recovery would undo it
+                self.is_uncertified = True
                 continue
             with suppress_codes(Code.BAD_SEGMENT):
                 numbers = missing_segments(held.open(*day, seal).file)
@@ -127,8 +151,11 @@ class Review:
                 continue
             label = copy.label
             # A seal that has left the record may be all that remains of its segments.
-            is_last = label.id.is_seal and record.seals and not base and self.lacking
-            if label.height > height or is_last:
+            was_committed = label.is_inherited or (record.seals and not base)
+            if label.id.is_seal and was_committed and self.lacking:
+                continue
+            if label.height > height and not (label.is_inherited and fresh_at_us):
+                self.again_at_us += [label.expires_at_us + BACKDATING_US] * label.is_inherited
                 continue
             # A seal's number is used up by any seal that is committed after it was staged.
             used_at = base.height if base and label.id.is_seal else committed.get(name, 0)

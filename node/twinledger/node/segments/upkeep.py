@@ -110,7 +110,10 @@ class Upkeep:
 
     def oldest_needed(self) -> int:
         """Returns the oldest block that must not be pruned, since its entries are not stored."""
-        oldest = min((each.start for each in self._unlisted.values()), default=INT_MAX)
+        kept = self._holdings.chain.receipts_from  # a day whose blocks are gone needs no others
+        oldest = min(
+            (it.start for it in self._unlisted.values() if it.stop > kept), default=INT_MAX
+        )
         return oldest if self.has_passed else 0
 
     def lacking(self, collection: str) -> int:
@@ -341,7 +344,7 @@ class Upkeep:
             return True
         else:
             self._record(day, review)
-            return not review.lacking
+            return review.is_done
         finally:
             self._finish(day, None, has_more=has_more)
 
@@ -452,6 +455,9 @@ class Upkeep:
             return False
         self.unerased.discard(name)
         self.erased[name] = due
+        for day in self.missing if due.height > done.height else ():
+            if day.collection == name:  # it may lack only what is erased now
+                self.review(day)
         return True
 
 

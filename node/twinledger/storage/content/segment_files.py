@@ -73,6 +73,7 @@ class CopyLabel(NamedTuple):
         is_partial: Whether it may lack leaves that the node's member may hold.
         size: Its length.
         generation: Of two copies that a crash has left, the greater counts.
+        is_inherited: Whether it is of another epoch, so a recovery may have cut off its block.
     """
 
     id: FileId
@@ -85,6 +86,7 @@ class CopyLabel(NamedTuple):
     is_partial: bool = False
     size: int = 0
     generation: int = 0
+    is_inherited: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +106,7 @@ class Copy:
         key, its_epoch, name, rest = items
         label = CopyLabel(FileId(day, *name), *rest)
         if its_epoch != epoch:  # a recovery gives the last heights to other blocks
-            label = label._replace(as_of=0, clean=0)
+            label = label._replace(as_of=0, clean=0, is_inherited=True)
         return cls(label, files.complete, key)
 
     def key_file(self, epoch: int) -> bytes:
