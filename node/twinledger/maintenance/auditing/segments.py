@@ -16,10 +16,10 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import member_of
 from twinledger.maintenance.auditing.findings import Finding, Findings
 from twinledger.node.segments.entries import Entries
-from twinledger.node.segments.held import Source, file_id
+from twinledger.node.segments.held import Source, file_id, open_copy
 from twinledger.node.segments.losses import Losses, Lost
 from twinledger.node.segments.reviewing import missing_segments
-from twinledger.segments.files import SEAL, SEGMENT, SegmentFile
+from twinledger.segments.files import SegmentFile
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.segment_files import Copy, DayId
 from twinledger.storage.content.segment_store import SegmentStore
@@ -89,7 +89,8 @@ class SegmentAudit:
             is_disputed = self.store.member in {member_of(each) for each in seal.disputed}
             if not is_disputed and (copy := sound.get(file_id(day, seal).name)):
                 with suppress_codes(Code.BAD_SEGMENT):
-                    replaced |= set(range(1, seal.segments + 1)) - missing_segments(_open(copy))
+                    omitted = missing_segments(open_copy(copy.label, copy.read))
+                    replaced |= set(range(1, seal.segments + 1)) - omitted
         for entry in entries or ():
             if entry.number not in replaced and file_id(day, entry).name not in present:
                 self._report(_title(entry), day, "is missing, and no seal here replaces it")
@@ -105,7 +106,7 @@ class SegmentAudit:
             is_original = digest.digest() == label.id.file
             if label.id.name != name:
                 return _DAMAGED
-            file = _open(copy)
+            file = open_copy(label, copy.read)
             if slots and file.holds_any(slots):
                 return _ERASED
             return "" if is_original else _lack(file, set(slots), is_partial=label.is_partial)
@@ -123,12 +124,6 @@ class SegmentAudit:
 
 def _title(source: Source) -> str:
     return f"{'seal' if isinstance(source, Seal) else 'segment'} {source.number}"
-
-
-def _open(copy: Copy) -> SegmentFile:
-    label = copy.label
-    limits = SEAL if label.id.is_seal else SEGMENT
-    return SegmentFile(copy.read, label.size, label.id.root, limits, is_original=label.is_original)
 
 
 def _lack(file: SegmentFile, lost: set[int], *, is_partial: bool) -> str:

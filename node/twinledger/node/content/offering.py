@@ -5,10 +5,10 @@ moved for a moment, so a silent holder costs the author little time.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.ledger.errors import Code, LedgerError
@@ -26,6 +26,21 @@ PROGRESS_S: Final = 1.0
 """How often progress is reported."""
 _RETRY_PAUSES_S: Final = (0.2, 0.5, 1.0)
 """Long enough for an election, or for gRPC to dial a node that has just come back."""
+
+Progress = TypeVar("Progress")
+
+
+async def with_progress(
+    work: Coroutine[Any, Any, None], progress: Callable[[], Progress]
+) -> AsyncGenerator[Progress]:
+    """Does some work, and yields its progress now and then until it is done."""
+    task = asyncio.create_task(work, name="content")
+    try:
+        while not (await asyncio.wait([task], timeout=PROGRESS_S / 2))[0]:
+            yield progress()
+        task.result()
+    finally:
+        await cancel_and_wait(task)
 
 
 @dataclass(slots=True, kw_only=True)

@@ -10,14 +10,13 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Staged
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.content.authorization import require_staging
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.content.offering import PROGRESS_S
+from twinledger.node.content.offering import with_progress
 from twinledger.node.content.transfers import Transfers
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.store import Item
@@ -72,9 +71,12 @@ class Staging:
         item = await holdings.run(
             self.caller.sender, holdings.begin, reference, header, self.staged, self._permit
         )
-        async with aclosing(self._receiving(item, requests)) as progress:
-            async for response in progress:
-                yield response
+        self._chunks = await holdings.run(self.caller.sender, lambda: item.chunks)
+        yield pb.StageContentResponse(chunks=self._chunks)
+        receiving = with_progress(self._receive(item, requests), lambda: self._chunks)
+        async with aclosing(receiving) as counts:
+            async for count in counts:
+                yield pb.StageContentResponse(chunks=count)
         yield pb.StageContentResponse(chunks=self._chunks, holders=[holdings.member])
         if copies > 1:
             async with aclosing(self.transfers.replicate(self.staged, copies)) as progress:
@@ -89,19 +91,6 @@ class Staging:
         self._checked_height = state.applied_height or 0
         consortium = load_consortium(state)
         return sum(consortium.member(each) is not None for each in holders_of(self.staged.readers))
-
-    async def _receiving(
-        self, item: Item, requests: Requests
-    ) -> AsyncGenerator[pb.StageContentResponse]:
-        self._chunks = await self.holdings.run(self.caller.sender, lambda: item.chunks)
-        yield pb.StageContentResponse(chunks=self._chunks)
-        receiving = asyncio.create_task(self._receive(item, requests))
-        try:
-            while not (await asyncio.wait([receiving], timeout=PROGRESS_S))[0]:
-                yield pb.StageContentResponse(chunks=self._chunks)
-            receiving.result()
-        finally:
-            await cancel_and_wait(receiving)
 
     async def _receive(self, item: Item, requests: Requests) -> None:
         holdings, sender = self.holdings, self.caller.sender

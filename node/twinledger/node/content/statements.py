@@ -35,10 +35,25 @@ ANSWER_S: Final = 3.0
 _PARTY: Final = "/statements"
 
 
+async def keep_statement(
+    holdings: Holdings, about: tuple[str, str], member: str, signed: HolderStatement
+) -> None:
+    """Keeps a member's verified statement about a twin's path."""
+    keep = partial(holdings.store.keep_statement, *about, member)
+    with suppress(LedgerError):  # a full disk must not hide the statement from a caller
+        await holdings.run(_PARTY, keep, signed.body, signed.signature)
+
+
+async def kept_statement(
+    holdings: Holdings, about: tuple[str, str], member: str
+) -> HolderStatement | None:
+    """Returns the statement that was kept last, if any."""
+    kept = (await holdings.run(_PARTY, holdings.store.kept_statements, *about)).get(member)
+    return HolderStatement(body=kept[0], signature=kept[1]) if kept else None
+
+
 async def holder_answer(
-    member: str,
-    asking: Awaitable[HolderStatement],
-    kept: Callable[[], Awaitable[HolderStatement | None]],
+    holdings: Holdings, about: tuple[str, str], member: str, asking: Awaitable[HolderStatement]
 ) -> HolderAnswer:
     """Returns a member's statement; or why it gave none in time, with the one that is kept."""
     try:
@@ -49,7 +64,8 @@ async def holder_answer(
     except LedgerError as error:
         failure = error_message(error)
     with suppress(LedgerError):
-        return HolderAnswer(member=member, statement=await kept(), error=failure)
+        kept = await kept_statement(holdings, about, member)
+        return HolderAnswer(member=member, statement=kept, error=failure)
     return HolderAnswer(member=member, error=failure)
 
 
@@ -115,7 +131,7 @@ class Statements:
         asking = (
             self.own(path) if holder.member == self.holdings.member else self._ask(path, holder)
         )
-        return await holder_answer(holder.member, asking, partial(self._kept, path, holder.member))
+        return await holder_answer(self.holdings, path, holder.member, asking)
 
     async def _ask(self, path: TwinPath, holder: Holder) -> HolderStatement:
         """Returns a holder's verified statement, and keeps it if it is a new confirmation."""
@@ -130,9 +146,7 @@ class Statements:
             signed = (await self.channels.ask(member, request, GetStatementResponse)).statement
         confirms = self._verify(signed, path, member).confirms(holder.asked)
         if holder.asked and confirms and not await self._is_confirmed(path, holder):
-            keep = partial(holdings.store.keep_statement, *path, member)
-            with suppress(LedgerError):  # a full disk must not hide the statement from a caller
-                await holdings.run(_PARTY, keep, signed.body, signed.signature)
+            await keep_statement(holdings, path, member, signed)
         return signed
 
     def _verify(self, signed: HolderStatement, path: TwinPath, member: MemberName) -> Statement:
@@ -152,15 +166,9 @@ class Statements:
                 refusal = error
         raise refusal
 
-    async def _kept(self, path: TwinPath, member: MemberName) -> HolderStatement | None:
-        kept = await self.holdings.run(_PARTY, self.holdings.store.kept_statements, *path)
-        if member not in kept:
-            return None
-        return HolderStatement(body=kept[member][0], signature=kept[member][1])
-
     async def _is_confirmed(self, path: TwinPath, holder: Holder) -> bool:
         """Returns whether a confirmation is kept that the holder's present key has signed."""
-        kept = await self._kept(path, holder.member)
+        kept = await kept_statement(self.holdings, path, holder.member)
         with suppress(LedgerError):
             return bool(kept and self._verify(kept, path, holder.member).confirms(holder.asked))
         return False

@@ -5,7 +5,6 @@ As with content, every holder collects them unasked, so that they outlive a memb
 
 import asyncio
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from twinledger.ledger.canonical import INT_MAX
@@ -15,7 +14,7 @@ from twinledger.ledger.keys import MessageSigner
 from twinledger.ledger.names import MemberName
 from twinledger.node.content.channels import Lane
 from twinledger.node.content.retry_queue import RetryQueue
-from twinledger.node.content.statements import holder_answer
+from twinledger.node.content.statements import holder_answer, keep_statement, kept_statement
 from twinledger.node.segments.exchange import Exchange
 from twinledger.node.segments.held import holders
 from twinledger.node.segments.mirrors import Mirrors
@@ -87,7 +86,7 @@ class Confirming:
             return sorted({*holders(state, collection), *named_holders(collection.readers)})
 
         answers = [
-            holder_answer(each, self._ask(name, each), partial(self._kept, name, each))
+            holder_answer(self._holdings, (_NO_TWIN, name), each, self._ask(name, each))
             for each in await self._holdings.check(_PARTY, members)
         ]
         return await asyncio.gather(*answers)
@@ -131,9 +130,7 @@ class Confirming:
         new, kept = self._verify(signed, name, member), await self._verified_kept(name, member)
         before = (kept.destroyed, kept.first_day) if kept else (0, 0)
         if new.confirms(*before) and (new.destroyed, new.first_day) != before:
-            keep = partial(holdings.store.keep_statement, _NO_TWIN, name, member)
-            with suppress(LedgerError):  # a full disk must not hide the statement from a caller
-                await holdings.run(_PARTY, keep, signed.body, signed.signature)
+            await keep_statement(holdings, (_NO_TWIN, name), member, signed)
         return signed
 
     def _verify(
@@ -145,17 +142,10 @@ class Confirming:
             signed, keys, chain_id=self._holdings.chain_id, member=member, collection=name
         )
 
-    async def _kept(self, name: str, member: MemberName) -> HolderStatement | None:
-        holdings = self._holdings
-        kept = (await holdings.run(_PARTY, holdings.store.kept_statements, _NO_TWIN, name)).get(
-            member
-        )
-        return HolderStatement(body=kept[0], signature=kept[1]) if kept else None
-
     async def _verified_kept(self, name: str, member: MemberName) -> CollectionStatement | None:
         """Returns a kept statement, if the holder's present key has signed it."""
         with suppress(LedgerError):
-            if kept := await self._kept(name, member):
+            if kept := await kept_statement(self._holdings, (_NO_TWIN, name), member):
                 return self._verify(kept, name, member)
         return None
 

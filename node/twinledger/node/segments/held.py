@@ -19,7 +19,7 @@ from twinledger.node.segments.lone_clock import LoneClock
 from twinledger.node.segments.losses import Losses
 from twinledger.segments.files import SEAL, SEGMENT, SegmentFile
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.storage.content.segment_files import BLOCK_BYTES, Copy, DayId, FileId
+from twinledger.storage.content.segment_files import BLOCK_BYTES, Copy, CopyLabel, DayId, FileId
 from twinledger.storage.content.segment_store import SegmentStore
 from twinledger.twins.private.collections import (
     Collection,
@@ -55,6 +55,14 @@ def file_id(day: DayId, source: Source) -> FileId:
     """Returns the file of a committed segment or seal."""
     author = source.sealer if isinstance(source, Seal) else source.origin.authors[0]
     return FileId(day, author, source.root, source.file, isinstance(source, Seal))
+
+
+def open_copy(label: CopyLabel, read: Callable[[int, int], bytes]) -> SegmentFile:
+    """Reads a copy's directory. Raises BAD_SEGMENT, and what `read` raises."""
+    root, limits = label.id.root, SEAL if label.id.is_seal else SEGMENT
+    if 0 < label.size <= BLOCK_BYTES:  # or each read would decrypt all of it again
+        return SegmentFile.of(read(0, label.size), root, limits, is_original=label.is_original)
+    return SegmentFile(read, label.size, root, limits, is_original=label.is_original)
 
 
 def holders(state: StateView, collection: Collection) -> list[MemberName]:
@@ -214,11 +222,7 @@ class HeldSegments:
 
     def opened(self, copy: Copy, *, salvage: bool = False) -> SegmentFile:
         """Reads a copy's directory. Raises as `open`."""
-        label, read = copy.label, partial(self.read, copy, salvage=salvage)
-        root, limits = label.id.root, SEAL if label.id.is_seal else SEGMENT
-        if 0 < label.size <= BLOCK_BYTES:  # or each read would decrypt all of it again
-            return SegmentFile.of(read(0, label.size), root, limits, is_original=label.is_original)
-        return SegmentFile(read, label.size, root, limits, is_original=label.is_original)
+        return open_copy(copy.label, partial(self.read, copy, salvage=salvage))
 
     def read(self, copy: Copy, start: int, length: int, *, salvage: bool = False) -> bytes:
         """Returns some bytes of a copy, or raises CONTENT_UNAVAILABLE. Damage gets mended."""

@@ -4,14 +4,12 @@ Both check the operation against fresh state before they store anything. Only th
 its directory are checked here; what its pages hold is for readers to judge.
 """
 
-import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Coroutine
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, closing
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
-from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.identities import find_identity
 from twinledger.ledger import names
 from twinledger.ledger.content.header import CHUNK_BYTES
@@ -20,7 +18,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.node.calls.authentication import Caller
 from twinledger.node.content.authorization import require_expiry
 from twinledger.node.content.channels import NEXT_ANSWER_S, Lane
-from twinledger.node.content.offering import PROGRESS_S, Offering
+from twinledger.node.content.offering import Offering, with_progress
 from twinledger.node.content.staging import next_request, wanted_copies
 from twinledger.node.segments.exchange import Exchange, party_of
 from twinledger.node.segments.upkeep import Upkeep
@@ -63,11 +61,10 @@ class Staging:
                     if len(chunk) != min(CHUNK_BYTES, label.size - draft.size):
                         raise LedgerError(Code.BAD_REQUEST, "a chunk has 1 MiB, or the file's rest")
                     await holdings.run(sender, draft.write, chunk)
-                async with aclosing(
-                    _ticks(holdings.run(sender, self._keep, draft, label))
-                ) as ticks:
-                    async for _ in ticks:
-                        yield pb.StageSegmentResponse()
+                keeping = holdings.run(sender, self._keep, draft, label)
+                async with aclosing(with_progress(keeping, pb.StageSegmentResponse)) as progress:
+                    async for response in progress:
+                        yield response
             self.upkeep.staged(label)
             if copies == 1:
                 yield pb.StageSegmentResponse(holders=[holdings.member])
@@ -92,9 +89,9 @@ class Staging:
                 raise LedgerError(Code.CONTENT_MISMATCH, f"{member} sent only a part")
 
         with closing(draft):
-            async with aclosing(_ticks(fetch())) as ticks:
-                async for _ in ticks:
-                    yield OfferSegmentResponse(chunks=draft.size // CHUNK_BYTES)
+            async with aclosing(with_progress(fetch(), lambda: draft.size)) as sizes:
+                async for size in sizes:
+                    yield OfferSegmentResponse(chunks=size // CHUNK_BYTES)
 
     def _admit(
         self, staged: pb.StagedSegment, payer: str, holder: str, state: ChainReader
@@ -144,14 +141,3 @@ class Staging:
             own=exchange.holdings.member,
             stall_s=NEXT_ANSWER_S + chunks * _SEARCHING_S,
         )
-
-
-async def _ticks(work: Coroutine[Any, Any, None]) -> AsyncGenerator[None]:
-    """Does some work, and yields now and then until it is done."""
-    task = asyncio.create_task(work, name="content")
-    try:
-        while not (await asyncio.wait([task], timeout=PROGRESS_S / 2))[0]:
-            yield
-        task.result()
-    finally:
-        await cancel_and_wait(task)

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import ClassVar, Final
 
-from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.content.reference import Reference, Staged, content_path
@@ -24,7 +23,7 @@ from twinledger.node.content.authorization import require_offer
 from twinledger.node.content.channels import FIRST_ANSWER_S
 from twinledger.node.content.fetching import Copying
 from twinledger.node.content.holdings import Holdings
-from twinledger.node.content.offering import PROGRESS_S
+from twinledger.node.content.offering import with_progress
 from twinledger.node.content.store_diff import TwinPath
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.resources import Resources
@@ -62,14 +61,11 @@ class HolderService:
                 member, lambda state: require_offer(state, staged, member, holdings.member, now_us)
             )
             copying = Copying(reference=staged.reference, source=member, staged=staged)
-            task = asyncio.create_task(self.transfers.fetcher.copy(copying), name="content")
-            try:
-                while not task.done():
-                    yield pb.OfferContentResponse(chunks=copying.chunks)
-                    await asyncio.wait([task], timeout=PROGRESS_S / 2)
-                task.result()
-            finally:
-                await cancel_and_wait(task)
+            yield pb.OfferContentResponse()
+            fetching = with_progress(self.transfers.fetcher.copy(copying), lambda: copying.chunks)
+            async with aclosing(fetching) as counts:
+                async for count in counts:
+                    yield pb.OfferContentResponse(chunks=count)
 
     @rpc(Audience.NODES, FIELDS)
     async def fetch_content(
