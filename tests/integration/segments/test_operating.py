@@ -169,7 +169,8 @@ class Site:
             until(lambda it=twin: values(it) == self.samples[it], f"{twin} in {member}'s mirror")
 
     def check_confirmed(self, twin):
-        assert all(each.settled for each in self.client("plant").content.holders(twin, wait=True))
+        holders = self.client("plant").content.holders
+        until(lambda: all(each.settled for each in holders(twin)), f"all have erased {twin}")
 
     def audit(self, member):
         self.nodes[member].kill()
@@ -245,6 +246,7 @@ def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_
     assert "replacing the log with a snapshot" in site.nodes["port"].log.read_text()
     site.check("maker", "kept", "later", "common")
     site.check_mirror("port", port / "mirror", "common")
+    site.check_mirror("plant", MirrorProcess(site.layout.path).folder, "kept", "common", "alone")
     site.check_confirmed("common-erased")
     for member in ("plant", "port"):
         site.audit(member)

@@ -216,8 +216,8 @@ def apply(
         fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
     state = load(fresh.config).content.folder.parent
     warning = (
-        "The fresh node has no private values or files. If your member's old node has the folders "
-        f"content and content-keys, move both into {state} before the first start. What no "
+        "The fresh node has no private values, files or series. If your member's old node has the "
+        f"folders content and content-keys, move both into {state} before the first start. What no "
         "member moves is lost (docs/operations/content.md)."
     )
     if wants_json():

@@ -8,4 +8,8 @@ In threads: `entries` (which segments a day has), `losses` (which bindings a mem
 lacks, and what it no longer needs). On the event loop: `exchange` (calls between holders),
 `staging`, `upkeep` (the background work), `confirming` with `mirrors` (statements), `serving` (the
 calls of mirrors), `keeping` (all together). ``reading`` answers readers.
+
+Store and upkeep differ from those of ``content``, where the state names each version, its bytes
+never change, and it is destroyed whole. Here the state has only a day's digest, an erasure packs a
+file again, copies differ between holders, and a seal replaces other files.
 """

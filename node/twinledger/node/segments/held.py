@@ -84,8 +84,6 @@ class HeldSegments:
     lacks: Callable[[DayId, Source | None], None]
     """Called in any thread with a file that a reader missed; with None for the whole day."""
     losses: Losses = field(default_factory=Losses)
-    listeners: list[Callable[[str, int], None]] = field(default_factory=list)
-    """Called on the event loop with a collection and a day of which more can be read now."""
     damaged: set[bytes] = field(default_factory=set)
     """The tags of the copies that did not read back."""
     unobtainable: dict[DayId, frozenset[int]] = field(default_factory=dict)

@@ -211,14 +211,12 @@ class Upkeep:
                 for done in list(self._pending.get(day, {}).values()):
                     await done.wait()
 
-    def _finish(self, day: DayId, source: Source | None, *, has_more: bool) -> None:
+    def _finish(self, day: DayId, source: Source | None) -> None:
         pending = self._pending.get(day, {})
         if source in pending:
             pending.pop(source).set()
         if not pending:
             self._pending.pop(day, None)
-        for listener in self._held.listeners if has_more else ():
-            listener(*day)
 
     async def _keep_time(self) -> None:
         while True:
@@ -303,7 +301,7 @@ class Upkeep:
                     self.review(day)
         else:
             self.review(day)
-        self._finish(day, source, has_more=is_here)
+        self._finish(day, source)
         return True
 
     async def _fetch(self, party: str, day: DayId, source: Source) -> bool:
@@ -330,12 +328,11 @@ class Upkeep:
         return state.applied_height or 0 if is_listed else 0
 
     async def _review(self, party: str, day: DayId) -> bool:
-        has_more = day in self._suspect
         try:
             await self._require_entries(party, day)
             review = await self._compare(party, day)
             while await self._fetch_some(day, review.lacking):
-                has_more, review = True, await self._compare(party, day)
+                review = await self._compare(party, day)
         except LedgerError as error:
             if error.code is not Code.SERIES_ERASED:
                 self.missing.setdefault(day, 1)
@@ -346,7 +343,7 @@ class Upkeep:
             self._record(day, review)
             return review.is_done
         finally:
-            self._finish(day, None, has_more=has_more)
+            self._finish(day, None)
 
     async def _require_entries(self, party: str, day: DayId) -> None:
         height = await self._holdings.check(party, partial(self._list, day))
