@@ -10,20 +10,25 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import compress, count, groupby, pairwise
 from operator import gt
-from typing import Annotated, Any, ClassVar, Final, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
 from twinledger.client.wire import PropertyValue, Value, from_message, to_message
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, microseconds, stated_microseconds
 from twinledger.ledger.canonical import Timestamp, encode
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import telemetry_pb2
+
+if TYPE_CHECKING:
+    from twinledger.proofs.series import gaps as gaps_module
+else:
+    gaps_module = deferred("twinledger.proofs.series.gaps")
 
 Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
 """The samples of a series: pairs of a time and a value, or `Samples`."""
@@ -71,12 +76,12 @@ class Samples:
                 raise LedgerError(error.code, f"sample {index:,}: {error.detail}") from None
 
     @property
-    def gaps(self) -> "tuple[Gap, ...]":
+    def gaps(self) -> "tuple[gaps_module.Gap, ...]":
         """The periods in which a read of a private series may lack samples, and why."""
         return getattr(self, "_gaps", ())
 
     @gaps.setter
-    def gaps(self, gaps: "tuple[Gap, ...]") -> None:
+    def gaps(self, gaps: "tuple[gaps_module.Gap, ...]") -> None:
         self._gaps = gaps
 
     def __len__(self) -> int:

@@ -47,13 +47,13 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.values import from_wire
 
 if TYPE_CHECKING:
-    from twinledger.client.delivery.private import committing, courier
-    from twinledger.client.private_series import oversights
+    from twinledger.client.delivery.private import committing, courier, oversights, repeats
     from twinledger.client.sending import write_terms
 else:
     committing = deferred("twinledger.client.delivery.private.committing")
     courier = deferred("twinledger.client.delivery.private.courier")
-    oversights = deferred("twinledger.client.private_series.oversights")
+    oversights = deferred("twinledger.client.delivery.private.oversights")
+    repeats = deferred("twinledger.client.delivery.private.repeats")
     write_terms = deferred("twinledger.client.sending.write_terms")
 
 
@@ -251,7 +251,7 @@ class Recorder(Courier):
             await self._send_call(twin_id, samples, one_by_one=one_by_one)
             return self._receipts
         refuse_if_asking("it would hold samples of a private series")
-        async with self._writer.planner.sending_private(twin_id, private, self._timeout_seconds):
+        async with repeats.checked_times(self._writer, twin_id, private, self._timeout_seconds):
             await self._send_call(twin_id, samples, one_by_one=one_by_one)
         return self._receipts
 

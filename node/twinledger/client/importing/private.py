@@ -13,12 +13,12 @@ from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
 from twinledger.client.delivery.private.choosing import Chooser
+from twinledger.client.delivery.private.oversights import begins_in_public
 from twinledger.client.delivery.private.sorting import Sorter
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.oversights import begins_in_public
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.reading.series.filled_hours import hour_of

@@ -34,6 +34,7 @@ from twinledger.client.delivery.pipeline import Pipeline as Pipeline
 from twinledger.client.delivery.pipeline import results_of as results_of
 from twinledger.client.delivery.private.committing import is_committed as is_committed
 from twinledger.client.delivery.private.courier import PrivateCourier as PrivateCourier
+from twinledger.client.delivery.private.oversights import check_stream as check_stream
 from twinledger.client.delivery.private.single import PrivateWrite as PrivateWrite
 from twinledger.client.delivery.recording import readings as readings
 from twinledger.client.importing.classifying import Clash as Clash
@@ -68,7 +69,6 @@ from twinledger.client.plans.times import stated_times as stated_times
 from twinledger.client.plans.times import time_warning as time_warning
 from twinledger.client.plans.twin_models import TwinModels as TwinModels
 from twinledger.client.plans.writer import Writer as Writer
-from twinledger.client.private_series.oversights import check_stream as check_stream
 from twinledger.client.private_series.privacy import AS_BOUND as AS_BOUND
 from twinledger.client.private_series.privacy import Keep as Keep
 from twinledger.client.private_series.privacy import Privacy as Privacy

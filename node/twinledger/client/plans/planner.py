@@ -7,8 +7,7 @@ writes every second hardly pays for that. All other writes are a *stream*.
 
 import math
 import time
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -23,9 +22,7 @@ from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.samples import Samples
 from twinledger.client.sending.consent import current_consent
-from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
@@ -69,6 +66,8 @@ class Planner:
         self._member = session.identity.member if session.identity else ""
         self._paid_until = float("-inf")
         """When the thorough writes so far are paid off, by the monotonic clock."""
+        self.private_time_checks: time_checks_module.TimeChecks | None = None
+        """Made by ``delivery.private.repeats``, since it reads from holders."""
         self.queues: dict[str, Ticket] = {}
         self.models: TwinModels = TwinModels(session, reads)
 
@@ -263,19 +262,6 @@ class Planner:
                 plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
                 findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
-
-    @asynccontextmanager
-    async def sending_private(
-        self, twin_id: str, samples: Mapping[str, Samples], seconds: float | None
-    ) -> AsyncIterator[None]:
-        """Warns of the times of private samples, which count as written unless the block fails."""
-        times = {(twin_id, SERIES + name): each.times_us for name, each in samples.items()}
-        try:
-            warn((await self.time_checks.of_times(times, seconds)).values())
-            yield
-        except BaseException:
-            self.time_checks.forget_parts(times)
-            raise
 
     def forget(self, operations: Sequence[Operation]) -> None:
         """Notes that operations were not written after all."""

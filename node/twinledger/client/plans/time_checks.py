@@ -8,13 +8,11 @@ import asyncio
 import math
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import redirected
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import (
     BOTH_COUNT,
@@ -30,7 +28,6 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
-from twinledger.client.samples import Samples
 from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
@@ -39,12 +36,8 @@ from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 
 if TYPE_CHECKING:
-    from twinledger.client import series_reads
-    from twinledger.client.private_series.reading import latest
     from twinledger.client.reading.series import recorded_samples
 else:
-    latest = deferred("twinledger.client.private_series.reading.latest")
-    series_reads = deferred("twinledger.client.series_reads")
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
 
 THOROUGH_READS: Final = 16
@@ -182,18 +175,7 @@ class TimeChecks:
                         for part, times_us in unsure[twin_id].items():
                             await self._compare(twin, part, times_us, spans.get(part[1]), texts)
 
-        with redirected(lambda _: None):  # the gaps of these reads do not concern a writer
-            await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
-
-    async def _spans(self, twin: Twin, parts: Collection[TwinKey]) -> dict[str, range]:
-        """Returns the times between which the readable samples of each series lie, by path."""
-        spans = {it.name: range(it.earliest_us, it.latest_us + 1) for it in twin.series}
-        if private := [it for it in twin.private_series if (twin.id, SERIES + it.name) in parts]:
-            query = self._session, self._reads, replace(twin, private_series=tuple(private))
-            for it in (await latest.with_latest(*query, None, is_past=False)).private_latest:
-                if it.time_us is not None:
-                    spans[it.name] = range(it.time_us + 1)
-        return {SERIES + name: span for name, span in spans.items()}
+        await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
 
     async def _compare(
         self,
@@ -217,32 +199,38 @@ class TimeChecks:
                 )
                 note = Finding("NOT_CHECKED", text, Weight.NOTE, twin=twin.id, path=part[1])
                 texts[part] = by_memory or note  # this stays if the read fails
-                if (recorded_us := await self._recorded(twin, part[1], inside)) is not None:
+                series = part[1].removeprefix(SERIES)
+                if (recorded_us := await self._recorded(twin.id, series, inside)) is not None:
                     texts[part] = time_warning(part, times_us, recorded_us) or by_memory
 
-    async def _recorded(self, twin: Twin, path: str, times_us: list[int]) -> list[int] | None:
+    async def _recorded(self, twin_id: str, series: str, times_us: list[int]) -> list[int] | None:
         """Returns the times of the samples in the span of some times; None if they are too many."""
         first_us, last_us = min(times_us), max(times_us)
         hours = first_us - first_us % HOUR_US, last_us - last_us % HOUR_US + HOUR_US
-        query = self._session, self._reads, twin.id, path.removeprefix(SERIES)
-        if any(SERIES + each.name == path for each in twin.private_series):
-            reader, count = series_reads.SeriesReader(*query), 0
-            read: Callable[[Timestamp, Timestamp], Awaitable[Samples]] = reader.samples
-            with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
-                count = (await reader.totals(*hours, None)).count
-        else:
-            read = partial(recorded_samples.read_samples, *query)
-            totals = await self._reads.totals(twin_requests.totals(*query[2:], *hours), None)
-            count = sum(each.count for each in totals)
-        if not count:
+        if not (count := await self._count(twin_id, series, *hours)):
             return []
         if time.monotonic() - self._compared_since > _TRUST_SECONDS:
             self._compared_count, self._compared_since = 0, time.monotonic()
         if self._compared_count + count <= _COMPARED_MAX:
             self._compared_count += count
             with suppress_codes(Code.PRUNED):
-                return (await read(Timestamp(first_us), Timestamp(last_us + 1))).times_us
+                bounds = Timestamp(first_us), Timestamp(last_us + 1)
+                return await self._times(twin_id, series, *bounds)
         return None
+
+    async def _spans(self, twin: Twin, _parts: Collection[TwinKey], /) -> dict[str, range]:
+        """Returns the times between which the samples of each series lie, by path."""
+        return {SERIES + it.name: range(it.earliest_us, it.latest_us + 1) for it in twin.series}
+
+    async def _count(self, twin_id: str, series: str, from_us: int, to_us: int) -> int:
+        request = twin_requests.totals(twin_id, series, from_us, to_us)
+        return sum(each.count for each in await self._reads.totals(request, None))
+
+    async def _times(
+        self, twin_id: str, series: str, start: Timestamp, end: Timestamp
+    ) -> list[int]:
+        query = self._session, self._reads, twin_id, series
+        return (await recorded_samples.read_samples(*query, start, end)).times_us
 
 
 def _value_times(twin: Twin) -> list[tuple[str, int]]:

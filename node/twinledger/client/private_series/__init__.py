@@ -1,6 +1,5 @@
 """Private series in the SDK.
 
 ``transport`` has the calls that carry segments and seals, and ``reading/`` reads samples.
-``privacy`` has a writer's options, and ``oversights`` stops a series that is public by mistake.
-``delivery.private`` writes.
+``privacy`` has a writer's options; ``delivery.private`` writes.
 """

@@ -10,6 +10,7 @@ from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PropertyValue, batch_values, from_message
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import MARKER, escape_path, name_entry, names_entry, twin_name
 from twinledger.ledger.frozen import frozen
@@ -23,7 +24,6 @@ from twinledger.ledger.names import (
     TwinId,
 )
 from twinledger.ledger.transaction import TransactionId
-from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
@@ -31,6 +31,11 @@ from twinledger.twins.records import Action, Origin, Property, Relationship, Ser
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, telemetry_pb2, twin_service_pb2
+
+if TYPE_CHECKING:
+    from twinledger.proofs.series import gaps as gaps_module
+else:
+    gaps_module = deferred("twinledger.proofs.series.gaps")
 
 Item = TypeVar("Item")
 
@@ -277,7 +282,7 @@ class LatestSample:
     time_us: int | None = field(default=None, repr=False)
     value: PropertyValue = field(default=None, repr=False)
     error: LedgerError | None = field(default=None, compare=False)
-    gaps: "tuple[Gap, ...]" = ()
+    gaps: "tuple[gaps_module.Gap, ...]" = ()
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the error is its code."""
@@ -445,7 +450,7 @@ class TwinUpdate:
         return self._gaps is not None
 
     @property
-    def gaps(self) -> "dict[str, tuple[Gap, ...]]":
+    def gaps(self) -> "dict[str, tuple[gaps_module.Gap, ...]]":
         """By series, the private samples that this update may lack, and why."""
         return _by_path(self._gaps or {})
 

@@ -7,14 +7,14 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
+from twinledger.client.delivery.private.oversights import check_call
+from twinledger.client.delivery.private.repeats import checked_times
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.oversights import check_call
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
-from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.inputs.positions import check_positions
@@ -69,10 +69,10 @@ class PrivateWrite:
         parcels = [*(await self._courier.check()).parcels()]
         self._samples = {self._names[1]: samples}
         if dry_run:
-            times = {(self._names[0], SERIES + self._names[1]): samples.times_us}
-            checks = self._writer.planner.time_checks
-            warn((await checks.of_times(times, None, dry_run=True)).values())
-            await self._courier.try_out()
+            async with checked_times(
+                self._writer, self._names[0], self._samples, None, dry_run=True
+            ):
+                await self._courier.try_out()
         segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
         operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
         return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
@@ -88,6 +88,6 @@ class PrivateWrite:
             transaction = await self._writer.sender.sign(plan.operations, (), next(lifetimes))
             self.receipts.append(await submit_surely(self._writer, None, transaction))
 
-        async with self._writer.planner.sending_private(self._names[0], self._samples, None):
+        async with checked_times(self._writer, self._names[0], self._samples, None):
             await self._courier.deliver(send, together=together)
         return self.receipts

@@ -14,7 +14,7 @@ from twinledger.client.samples import Samples
 from twinledger.inputs.findings import findings
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.series.gaps import Gap, merged
-from twinledger.proofs.wording.phrases import moment, plural
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.series.corrections import Correction
 from twinledger.twins.series.range_totals import Totals, combined
 
@@ -23,15 +23,10 @@ _WARNINGS_MAX: Final = 5
 
 def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap], *, may_raise: bool = True) -> None:
     """Warns of the first few gaps of an answer."""
-    texts = [f"{series} of {twin_id}: {_sentence(it)}" for it in gaps]
+    texts = [f"{series} of {twin_id}: {replace(it, is_makers_word=False).sentence}" for it in gaps]
     if rest := texts[_WARNINGS_MAX:]:
         texts[_WARNINGS_MAX:] = [f"{series} of {twin_id} has {plural(len(rest), 'more gap')}."]
     warn(findings("SERIES_HAS_GAPS", texts, twin=twin_id, name=series), may_raise=may_raise)
-
-
-def _sentence(gap: Gap) -> str:
-    """Returns a proof's sentence, without the beginning of a period that has none."""
-    return replace(gap, is_makers_word=False).sentence.replace(f"from {moment(0)} until ", "")
 
 
 def _within(gaps: Iterable[Gap], from_us: int, to_us: int) -> tuple[Gap, ...]:
