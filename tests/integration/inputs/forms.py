@@ -30,6 +30,7 @@ class Page:
         self._socket = socket
         self._id = re.findall(r"""client_id['"]: ?['"]([0-9a-f-]+)""", html)[0]
         self.elements: dict[int, Element] = {}
+        self.scripts: list[str] = []
         self._update(json.loads(re.findall(r"createApp\(JSON.parse\(String.raw`(.*?)`", html)[0]))
         self._send("handshake", tab_id=self._id, document_id=self._id)
 
@@ -42,6 +43,8 @@ class Page:
                 self._socket.send("3")
             elif packet.startswith('42["update"'):
                 self._update(json.loads(packet[2:])[1])
+            elif packet.startswith('42["run_javascript"'):
+                self.scripts.append(json.loads(packet[2:])[1]["code"])
         return self.elements[max(ids)]
 
     def fire(self, element: Element, *arguments: str) -> int:

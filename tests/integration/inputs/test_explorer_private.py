@@ -10,7 +10,6 @@ import requests
 
 from tests.integration.inputs.forms import Page, _is_answer, _is_field, opened
 from tests.support.mirror.rig import Rig, rig_in
-from tests.support.mirror.sockets import read_until
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.limits import DAY_US
@@ -151,7 +150,7 @@ def test_an_erasure_ends_an_open_page_that_had_a_reading_and_its_dialog(rig: Rig
             press(page, "Verify")
             assert "holds the private readings" in read(page, "Save as file")
         rig.ledger.content.erase(twin, "pulse")
-        read_until(page._socket, '42["run_javascript",{"code":"location.reload()"')
+        page.wait_for(lambda _: "location.reload()" in page.scripts)
 
 
 def test_a_missing_segment_casts_doubt_on_the_last_reading_and_names_its_author(rig: Rig):
