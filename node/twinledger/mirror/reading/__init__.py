@@ -5,7 +5,8 @@ from the reader counts as absent everywhere: in filters, orders, cursors, counts
 
 Read in this order:
 
-* the frame: `view`, `mirror` with `concurrency_limiter`, `answers` and `paging`;
+* the frame: `view` with `hidden_parameters`, `mirror` with `concurrency_limiter`, `answers` and
+  `paging`;
 * `models` and `filtering`: which twins a query is about; `warnings` with `operand_checks`;
 * the queries: `twins` with `details` and `path_values`, `history`, `facets`,
   `chain`, `consortium`, `overview`, and `rules`;

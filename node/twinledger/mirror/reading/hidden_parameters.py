@@ -8,7 +8,7 @@ so the planner calls it once, and plans as it would with the parameter.
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -22,6 +22,7 @@ from twinledger.mirror.database.connecting import between_snapshots, driver_of, 
 _BYTES_MAX: Final = 4 << 20
 """Nothing vacuums a temporary table, so it is made anew after so many."""
 _ROW_BYTES: Final = 64
+_TIME_US_MIN: Final = 1 << 40
 _CREATE: Final = """SET TRANSACTION READ WRITE; DISCARD TEMP;
     CREATE TEMPORARY TABLE parameters (number int8 PRIMARY KEY, value text);
     CREATE FUNCTION pg_temp.parameter(int8) RETURNS text IMMUTABLE LANGUAGE plpgsql
@@ -39,6 +40,8 @@ class _Table:
     rows: int = 0
     size: int = 0
     reference: str = _CONSTANT
+    repeated: dict[str, Any] = field(default_factory=dict)
+    """The statements of this snapshot that are planned once, without their values."""
 
 
 _tables: Final = WeakKeyDictionary[Any, _Table]()
@@ -66,6 +69,7 @@ def hide(connection: Connection) -> bool:
         return True
     if table := _tables.get(driver):
         table.reference = _LOOKUP if driver.execute(_LOGS_PLANS).fetchone()[0] else _CONSTANT
+        table.repeated.clear()
         driver.cursor_factory, driver.server_cursor_factory = _Cursor, _ServerCursor
     return table is not None
 
@@ -80,12 +84,27 @@ def require_hidden(connection: Connection) -> None:
 
 class _Cursor(psycopg.Cursor[Any]):
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
+        if self.connection.prepare_threshold and params and isinstance(params, Mapping):
+            return super().execute(_with_times(self.connection, query, params), params, **options)
         return super().execute(_without_values(self.connection, query, params), **options)
 
 
 class _ServerCursor(psycopg.ServerCursor[Any]):
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
         return super().execute(_without_values(self.connection, query, params), **options)
+
+
+def _with_times(driver: Any, query: str, parameters: Mapping[str, object]) -> Any:
+    """Returns one statement for all public buckets of a chart, which differ only in their times."""
+    times = [name for name, it in parameters.items() if isinstance(it, int) and it >= _TIME_US_MIN]
+    others = {name: it for name, it in parameters.items() if name not in times}
+    repeated, key = _tables[driver].repeated, f"{query}{others}"
+    if key not in repeated:
+        query = query.replace("%%", "%%%%")
+        for name in times:
+            query = query.replace(f"%({name})s", f"%%({name})s")
+        repeated[key] = _without_values(driver, query, others)
+    return repeated[key]
 
 
 def _without_values(driver: Any, query: Any, parameters: Any) -> Any:

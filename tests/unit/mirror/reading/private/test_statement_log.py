@@ -8,11 +8,12 @@ from tests.support.ledger.refusals import refused
 from tests.support.servers.postgres import pgbouncer
 from tests.unit.mirror.reading.private.tanks import T0, Site, where
 from twinledger.client import operations as op
+from twinledger.inputs.steps import Steps
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.deriving.typed_values import typed
 from twinledger.mirror.reading import hidden_parameters, twins
-from twinledger.mirror.reading.series import ranking
+from twinledger.mirror.reading.series import ranking, samples
 
 PLANS = "-csession_preload_libraries=auto_explain -cauto_explain.log_min_duration=0"
 OPERAND = typed(61.5).sort_key
@@ -46,6 +47,11 @@ def matches(site, path="level"):
     return [each.id for each in page.items]
 
 
+def chart_of_a_match(view):
+    hidden_parameters.hide(view.connection)  # as a mirror with a lake does
+    return samples.chart(view, "tank-high", "level", steps=Steps.parse("1h"))
+
+
 @pytest.mark.parametrize("options", ["-cdefault_transaction_read_only=on", PLANS])
 def test_the_log_has_no_operand_and_names_no_twin_that_met_it(site, postgres, connect, options):
     connect(f"-clog_statement=all {options}")
@@ -53,6 +59,7 @@ def test_the_log_has_no_operand_and_names_no_twin_that_met_it(site, postgres, co
         log.seek(0, 2)
         assert matches(site) == ["tank-high", "tank-open"]
         assert site.ask(ranking.rank, "level", limit=1).total == 3
+        assert site.ask(chart_of_a_match).buckets
         text = log.read()
     assert ("typed_values" in text, "Query Text" in text) == (True, options == PLANS)
     assert OPERAND not in text
