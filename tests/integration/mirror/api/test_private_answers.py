@@ -9,8 +9,10 @@ import pytest
 from tests.support.mirror.rig import Rig, closed, proof_of, rig_in
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.following.private_samples import PrivateSamples
+from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.portal.aas.routes import router
 
 T0 = 20_089 * DAY_US
@@ -100,6 +102,21 @@ def test_a_stream_has_new_samples_and_a_correction_through_rest(rig: Rig):
     assert first.data["private"][0]["values"] == [58.5]
     assert second.data["private"][0]["corrections"] == rig.get("/corrections", "nurse")["items"]
     assert rig.get("/twins/bob/values/pulse", "nurse", proof="true")["value"] == 85.5
+
+
+def test_a_stream_sends_a_segment_that_arrives_late(rig: Rig, monkeypatch):
+    async def unavailable(*_):
+        raise LedgerError(Code.CONTENT_UNAVAILABLE)
+
+    with rig.stream("nurse", params={"twin": "bob", "private": "true"}) as stream:
+        events = (each.data for each in stream if "private" in each.data)
+        with monkeypatch.context() as patch:
+            patch.setattr(NodeCalls, "segment", unavailable)
+            record(rig, "bob", (T0 - 1, 57.5))
+            (gap,) = next(events)["private"]
+        (late,) = next(events)["private"]
+    assert (gap["gaps"][0]["kind"], late["gaps"]) == ("missing", [])
+    assert (late["values"], late["origin"]) == ([57.5], gap["origin"])
 
 
 def test_a_lake_that_stands_still_holds_up_only_one_query(rig: Rig, monkeypatch):

@@ -1,7 +1,7 @@
 """The new and the late samples of some twins' private series, for live streams."""
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple
@@ -81,11 +81,6 @@ def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterato
         yield "Private samples are left out. Their readers get them with twin= and private=true."
     elif closed := {f"{each.key} of {each.twin_id}" for each in series if each.hidden}:
         yield f"Private samples that are for other readers are left out: {some_of(closed)}."
-
-
-def readable_slots(view: View, series: Iterable[tuple[str, str]]) -> set[int]:
-    """Returns what the reader may read of some twins' keys. It shrinks with each loss."""
-    return {*bindings.slots_of(filter(None, (bindings.find(view, *each) for each in series)))}
 
 
 def _require_lake(view: View, series: Sequence[Bound]) -> None:

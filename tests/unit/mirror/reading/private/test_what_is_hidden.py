@@ -130,6 +130,7 @@ def test_a_former_reader_keeps_its_period_but_has_no_present_value(site):
     page = site.ask(samples.page, "vat", "level", by=OTHER)
     assert ([each.value for each in page.items], kinds(page)) == ([1.0], ["private"])
     assert not site.ask(twins.get, "vat", by=OTHER).series
+    assert site.ask(twins.get, "vat").series[0].last.value == 2
     assert site.ask(twins.get, "vat", time_us=T0 + HOUR_US, by=OTHER).series[0].last.value == 1
 
 
@@ -268,11 +269,9 @@ def test_a_column_warns_that_its_value_may_not_be_the_last(site):
 
 def test_a_query_that_an_erasure_overtakes_fails_and_is_not_empty(site):
     def overtaken(view):
-        assert live.readable_slots(view, [("tank", "telemetry/level")])
         site.run(op.erase_series("tank", ["level"]))
         site.kept.catch_up()
         return samples.page(view, "tank", "level")
 
     with refused(Code.MIRROR_NOT_READY):
         site.ask(overtaken)
-    assert not site.ask(live.readable_slots, [("tank", "telemetry/level")])

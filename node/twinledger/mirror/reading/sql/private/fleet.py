@@ -24,7 +24,7 @@ Result = TypeVar("Result")
 SERIES: Final = f"slot >> {SERIES_SHIFT}"
 """The `Bound.number` of a row."""
 ORDER: Final = ("time_us", "slot", "segment", "position")
-RECENCY: Final = "(time_us::HUGEINT << 64) + ((slot & 8191) << 50 | segment << 24 | position)"
+RECENCY: Final = "(time_us::HUGEINT << 64) + ((slot & 8191) << 50) + (segment << 24) + position"
 """One number that orders the samples of a series as `ORDER` does."""
 _WIDENING: Final = 4
 _CHANGES_MAX: Final = 500_000
