@@ -23,6 +23,7 @@ from tests.support.mirror.browser import PHONE, launched, scrolls_sideways, watc
 from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
+from tests.support.proofs.erasure_files import erasure_files
 from tests.support.proofs.files import (
     FORMATS,
     Ledger,
@@ -35,7 +36,6 @@ from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import opened_files, story
-from tests.unit.proofs.erasure_files import erasure_files
 from twinledger.client import operations
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US

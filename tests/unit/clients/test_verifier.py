@@ -15,6 +15,7 @@ from tests.support.lengths import by_length, only_full, seeds
 from tests.support.proofs.alterations import altered, random_operations
 from tests.support.proofs.cases import until_the_second_change, world
 from tests.support.proofs.disputes import dispute_files
+from tests.support.proofs.erasure_files import erasure_files
 from tests.support.proofs.files import (
     Ledger,
     case_files,
@@ -31,7 +32,6 @@ from tests.support.proofs.stories import opened_files, random_floats, story, tra
 from tests.support.twins import build
 from tests.support.twins.bad_operations import BAD
 from tests.support.twins.every_operation import EVERY_KIND
-from tests.unit.proofs.erasure_files import erasure_files
 from twinledger.cli.verify import _json_text
 from twinledger.client.operations import register_model
 from twinledger.consortium.governance.changes import ChangeProtocol
