@@ -12,6 +12,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.twins.operations.private_series import SERIES_MAX
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
 
 TOP: Final = "telemetry/"
@@ -134,7 +135,7 @@ class NamedSeries:
             record = self.records[name].encode(bytes(16)) if name in self.records else b""
             more = 160 + self._authors * (75 + 25 * name.count("/")) + len(record) // 4
             more += 4 * len(name)  # which keeps a transaction within the least limit on its bytes
-            if part and work + more > self._work_max:
+            if part and (work + more > self._work_max or len(part) == SERIES_MAX):
                 yield Costed(build(self._twin.id, part), work)
                 part, work = [], base
             part.append(name)
