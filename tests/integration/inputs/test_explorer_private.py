@@ -69,6 +69,7 @@ def rig(tmp_path_factory):
         follow(rig)
         yield rig
         rig.run(cancel_and_wait(task))
+        rig.mirror.close()  # before its lake, which a closed page may still be reading
 
 
 def page_of(rig: Rig, name: str, path: str):
