@@ -191,9 +191,17 @@ def connect_sync({_parameters(function)}) -> AbstractContextManager[{ledger}]:
                     yield f"        self.{name}: {blocking} = {blocking}(wrapped.{name}, thread)"
         if any(getattr(each, "name", "") == "__aenter__" for each in definition.body):
             yield _CONTEXT_MANAGER
-        for function in definition.body:
-            if isinstance(function, Function) and not function.name.startswith("_"):
-                yield self._method(module, f"{definition.name}.{function.name}", function)
+        for home, function in self._functions(module, definition):
+            if not function.name.startswith("_"):
+                yield self._method(home, f"{definition.name}.{function.name}", function)
+
+    def _functions(self, module: Module, owner: ast.ClassDef) -> Iterator[tuple[Module, Function]]:
+        """Yields a class's methods and those of its imported bases, each with its module."""
+        yield from ((module, each) for each in owner.body if isinstance(each, Function))
+        for name in (it for it in map(ast.unparse, owner.bases) if it in module.imported):
+            home = Module(self._root, module.imported[name][0])
+            if isinstance(base := home.definition(name), ast.ClassDef):
+                yield from self._functions(home, base)
 
     def _method(self, module: Module, name: str, function: Function) -> str:
         if name in _ASYNC_ONLY or "cached_property" in map(ast.unparse, function.decorator_list):

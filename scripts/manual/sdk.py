@@ -73,7 +73,8 @@ def _names(module: ModuleType) -> Iterator[str]:
 
 
 def _client(kind: type) -> str:
-    return f".. autoclass:: {kind.__module__}.{kind.__name__}()\n   :members:\n\n"
+    path = f"{kind.__module__}.{kind.__name__}"
+    return f".. autoclass:: {path}()\n   :members:\n   :inherited-members:\n\n"
 
 
 def _entry(module: ModuleType, name: str) -> str:

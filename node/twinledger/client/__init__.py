@@ -9,7 +9,7 @@ Read in this order:
 
 * ``ledger``, the connected client, with ``twins``, ``models``, ``rules``, ``identities``,
   ``access`` and ``operated_node``; ``connecting`` opens it; ``commands`` waits for requests and
-  answers.
+  answers. ``twin_series`` is the part of ``twins`` for samples.
 * ``operations/`` and ``proofs`` build the operations to submit and the questions to prove; ``wire``
   builds their values and requests, and ``samples`` their batches.
 * ``records/``: the results that calls return.

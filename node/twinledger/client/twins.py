@@ -1,13 +1,12 @@
 """`ledger.twins`: changes and reads twins."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
-from datetime import date
 from decimal import Decimal
-from functools import cached_property, partial
-from typing import TYPE_CHECKING, Annotated, Final
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from twinledger.arguments.checking import checked_methods, unchecked
-from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
+from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client import operations
 from twinledger.client.connection.failures import RETRYABLE, NotAccepted, NotSigned
@@ -15,7 +14,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Change
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.twin_lists import Listing, whole_twins
@@ -24,39 +22,28 @@ from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import Consent, consenting
+from twinledger.client.sending.consent import consenting
+from twinledger.client.twin_series import TwinSeries
 from twinledger.client.wire import Value
 from twinledger.credentials.identity import Identity
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
-from twinledger.twins.series.corrections import Correction, SampleChange
-from twinledger.twins.series.range_totals import Totals
 
 if TYPE_CHECKING:
     from twinledger.client import alarms, commands, migrating, series_reads
     from twinledger.client.content import staging
-    from twinledger.client.correcting import corrector as corrector_module
-    from twinledger.client.delivery import batcher as batcher_module
-    from twinledger.client.delivery import recording
     from twinledger.client.private_series.reading import latest
-    from twinledger.client.reading import streams, twin_rules
+    from twinledger.client.reading import streams
 else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
-    corrector_module = deferred("twinledger.client.correcting.corrector")
     migrating = deferred("twinledger.client.migrating")
     latest = deferred("twinledger.client.private_series.reading.latest")
     series_reads = deferred("twinledger.client.series_reads")
     streams = deferred("twinledger.client.reading.streams")
-    twin_rules = deferred("twinledger.client.reading.twin_rules")
-    batcher_module = deferred("twinledger.client.delivery.batcher")
-    recording = deferred("twinledger.client.delivery.recording")
     alarms = deferred("twinledger.client.alarms")
 
 _update_twin: Final = unchecked(operations.update_twin)
@@ -64,7 +51,7 @@ _update_twin: Final = unchecked(operations.update_twin)
 
 
 @checked_methods
-class Twins:
+class Twins(TwinSeries):
     """A ledger's twins, available as `ledger.twins`.
 
     Every change but `record` is a transaction of one operation, and takes the arguments of that
@@ -76,18 +63,9 @@ class Twins:
     def __init__(
         self, session: Session, writer: Writer, reads: Reads, past: Past, opener: Opener
     ) -> None:
-        self._session = session
-        self._writer = writer
-        self._reads = reads
+        super().__init__(session, writer, reads)
         self._past = past
         self._opener = opener
-
-    @cached_property
-    def _corrector(self) -> "partial[corrector_module.SeriesCorrector]":
-        return partial(corrector_module.SeriesCorrector, self._session, self._writer, self._reads)
-
-    def _series(self, twin_id: str, series: str) -> "series_reads.SeriesReader":
-        return series_reads.SeriesReader(self._session, self._reads, twin_id, series)
 
     async def create(
         self,
@@ -237,181 +215,6 @@ class Twins:
             twin_id, successor=successor, expected_version=expected_version, observed_at=observed_at
         )
         return await self._writer.commit(operation, timeout_seconds)
-
-    async def record(
-        self,
-        twin_id: TwinName,
-        samples: Mapping[PathName, Pairs],
-        *,
-        readers: Iterable[str] | None = None,
-        keep: Keep | None = None,
-        copies: Count = 0,
-        ignore_rules: bool = False,
-        one_by_one: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples in their order, and returns each transaction's receipt.
-
-        If a rule of the second edition binds the twin, they are sorted by time first.
-
-        Args:
-            twin_id: The twin.
-            samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
-            readers: Make the series private, for these, the twin's owner and your member; `all`
-                is every member. A private series stays so without it (docs/private-series.md).
-            keep: How long private samples are kept, such as `30d` or `10y`. Default: for ever.
-            copies: How many holders must have private samples. 0: two, if there are two.
-            ignore_rules: Make a series private although a rule reads it.
-            one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
-                of the first edition sees only the latest sample of each transaction.
-            public: Record a series even if it has the name of a private property, or is new on a
-                twin with private series. Samples reach every member, and cannot be erased.
-            allow_commands: Record samples that are more than ten minutes old even if a rule then
-                sends a command or sets a desired value, today.
-            timeout_seconds: How long to try each transaction.
-
-        Raises:
-            RecordingError: a transaction failed. It has the samples from there on; with
-                OLD_SAMPLES_WOULD_COMMAND, all of them.
-            LedgerError: a sample is not valid, and nothing was sent.
-        """
-        privacy = Privacy.of(readers, keep, copies)
-        recorder = recording.Recorder(self._session, self._writer, timeout_seconds, privacy)
-        given = samples_by_series(samples)
-        ordered = await twin_rules.in_order_for_rules(
-            self._session, twin_id, given, timeout_seconds
-        )
-        with consenting(public, allow_commands, ignore_rules):
-            return await recorder.record(twin_id, ordered, one_by_one=one_by_one)
-
-    async def correct(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        time: Time,
-        value: Value,
-        *,
-        reason: str,
-        old: Value = None,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> "corrector_module.Corrected":
-        """Gives the sample of a time another value; `correct_many` explains the arguments.
-
-        If the time has several values, `old` says which is wrong.
-        """
-        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        with consenting(public, allow_commands):
-            return await corrector.run(
-                [corrector_module.Wanted.of(time, old, value)], dry_run=dry_run
-            )
-
-    async def withdraw(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        time: Time,
-        *,
-        reason: str,
-        old: Value = None,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> "corrector_module.Corrected":
-        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
-        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        with consenting(public, allow_commands):
-            return await corrector.run(
-                [corrector_module.Wanted.of(time, old, withdrawn=True)], dry_run=dry_run
-            )
-
-    async def correct_many(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        changes: Iterable[SampleChange],
-        *,
-        reason: str,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> "corrector_module.Corrected":
-        """Replaces or withdraws samples: all are checked first, then each hour is corrected.
-
-        The old values stay on the ledger, with the reason. A warning names each rule that fired
-        when one of them was recorded. It needs protocol 2.
-
-        Args:
-            twin_id: The twin.
-            series: The series.
-            changes: The changes, of any hours, whose samples are all held in memory.
-            reason: Why, in at most 1,000 bytes.
-            samples: A copy of the samples of those hours, if their blocks are pruned.
-            authors: All signers, if a sign-off demands several.
-            dry_run: Change nothing, and simulate the first hour's correction.
-            public: As in `record`.
-            allow_commands: Correct them even if a rule then sends a command or sets a desired
-                value, today.
-            timeout_seconds: How long to try each transaction.
-
-        Raises:
-            LedgerError: SAMPLE_NOT_FOUND, SAMPLE_AMBIGUOUS, SAMPLES_NEEDED or
-                OLD_SAMPLES_WOULD_COMMAND before anything is sent; HOUR_CHANGED if somebody corrects
-                the same sample meanwhile.
-        """
-        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        with consenting(public, allow_commands):
-            return await corrector.run(map(corrector_module.Wanted, changes), dry_run=dry_run)
-
-    async def corrections(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        start: Time | None = None,
-        end: Time | None = None,
-    ) -> Sequence[Correction]:
-        """Returns the corrections of the samples from one time until before another, by hour.
-
-        Each has only its changes within the range. They are proven, and so is that none is
-        missing. They outlive the samples' blocks.
-        """
-        return await self._series(twin_id, series).corrections(start, end)
-
-    def batcher(
-        self,
-        *,
-        max_samples: Annotated[int, Between(1, 10**9)] = 50_000,
-        max_age_seconds: Seconds = 10.0,
-        readers: Iterable[str] | None = None,
-        keep: Keep | None = None,
-        copies: Count = 0,
-        ignore_rules: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> "batcher_module.Batcher":
-        """Returns a context manager that collects samples and records them in the background.
-
-        It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
-        each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
-        options are as in `record`, but it never begins an erased series again. A new series needs
-        `public` only if its name differs from a private one merely in case or separators.
-        """
-        limits = max_samples, max_age_seconds, timeout_seconds
-        options = Consent(public, allow_commands, ignore_rules), Privacy.of(readers, keep, copies)
-        return batcher_module.Batcher(self._session, self._writer, *limits, *options)
 
     async def migrate(
         self,
@@ -690,86 +493,6 @@ class Twins:
         """
         updates = self._reads.history(twin_requests.history(twin_id, after_version))
         return self._opener.updates(streams.resumable(updates), is_endless=False)
-
-    async def samples(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        start: Time | None = None,
-        end: Time | None = None,
-    ) -> Samples:
-        """Returns the samples of a series from one time until before another, in recorded order.
-
-        Corrections are applied. Each hour is proven: its samples, their order, and that none is
-        missing. How the samples of different hours interleave is the node's word. All are held in
-        memory. Private samples follow the public ones, hour by hour; see `Samples.gaps`.
-
-        Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more;
-                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
-        """
-        return await self._series(twin_id, series).samples(start, end)
-
-    async def totals(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        start: Time,
-        end: Time,
-        *,
-        timeout_seconds: Seconds | None = None,
-    ) -> Totals:
-        """Returns the totals of a series from one full hour of UTC until before another.
-
-        They are proven, and so is that no period is missing. They outlive the samples' blocks.
-
-        Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds;
-                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
-        """
-        period = microseconds(start), microseconds(end)
-        return await self._series(twin_id, series).totals(*period, timeout_seconds)
-
-    async def hourly_totals(
-        self, twin_id: TwinName, series: PathName, start: Time, end: Time
-    ) -> AsyncGenerator[Totals, None]:
-        """Yields what `totals` returns for each hour of a range, empty hours included.
-
-        They are fetched as needed, so not all at one height. Empty ones are proven too.
-        """
-        from_us, to_us = microseconds(start), microseconds(end)
-        async for hour in self._series(twin_id, series).hours(from_us, to_us):
-            yield hour
-
-    async def calendar_totals(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        start: date | Timestamp | Microseconds,
-        end: date | Timestamp | Microseconds,
-        *,
-        every: str = "1d",
-        tz: str,
-    ) -> AsyncGenerator[Totals, None]:
-        """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
-
-        Each is read at its own height. The first and the last are cut off at the range's ends.
-
-        Args:
-            twin_id: The twin.
-            series: The series.
-            start: The beginning. A date, or a datetime without a zone, is read in `tz`.
-            end: The end, which is excluded.
-            every: Such as `6h`, `1d`, `1w` (from Monday), `1mo` or `1y`.
-            tz: Such as `Europe/Berlin`, `UTC` or `+02:00`.
-
-        Raises:
-            LedgerError: as `totals`. BAD_REQUEST comes before the first period, also in a zone
-                whose days do not begin at a full hour of UTC.
-        """
-        requests = twin_requests.calendar_periods(twin_id, series, (start, end), every, tz)
-        async for totals in self._series(twin_id, series).steps(requests):
-            yield totals
 
     async def trace(
         self,

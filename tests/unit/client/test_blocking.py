@@ -64,7 +64,8 @@ def public(face: type) -> dict[str, Any]:
     """The calls and properties, without parts such as `twins`, which are compared by themselves."""
     return {
         name: member
-        for name, member in vars(face).items()
+        for owner in face.__mro__
+        for name, member in vars(owner).items()
         if not name.startswith("_") and not isinstance(member, cached_property)
     }
 

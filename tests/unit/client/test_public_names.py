@@ -39,7 +39,7 @@ def neighbours(thing: typing.Any) -> list[object]:
         return [inner]  # of a property, a class method or a decorated function
     if inspect.isfunction(thing):
         return annotations(thing)
-    return [*annotations(thing), *public(thing)] if is_ours(thing) else []
+    return [*annotations(thing), *public(thing), *thing.__bases__] if is_ours(thing) else []
 
 
 def is_ours(thing: object) -> typing.TypeGuard[type]:

@@ -104,7 +104,9 @@ def wrong_values(annotation: Any) -> Iterator[object]:
 
 def methods(*owners: object) -> Iterator[Callable[..., Any]]:
     for owner in owners:
-        for name, member in vars(owner if inspect.isclass(owner) else type(owner)).items():
+        kinds = (owner if inspect.isclass(owner) else type(owner)).__mro__
+        ours = (it for it in kinds if it.__module__.startswith("twinledger."))
+        for name, member in (each for it in ours for each in vars(it).items()):
             is_method = inspect.isfunction(member) or isinstance(member, classmethod)
             if is_method and not name.startswith(("_", "from_message", "of")):
                 yield getattr(owner, name)

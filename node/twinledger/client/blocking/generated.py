@@ -326,189 +326,6 @@ class SyncTwins:
             )
         )
 
-    def record(
-        self,
-        twin_id: TwinName,
-        samples: Mapping[PathName, Pairs],
-        *,
-        readers: Iterable[str] | None = None,
-        keep: Keep | None = None,
-        copies: Count = 0,
-        ignore_rules: bool = False,
-        one_by_one: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples in their order, and returns each transaction's receipt.
-
-        See `Twins.record`.
-        """
-        return self._thread.run(
-            self._async.record(
-                twin_id,
-                samples,
-                readers=readers,
-                keep=keep,
-                copies=copies,
-                ignore_rules=ignore_rules,
-                one_by_one=one_by_one,
-                public=public,
-                allow_commands=allow_commands,
-                timeout_seconds=timeout_seconds,
-            )
-        )
-
-    def correct(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        time: Time,
-        value: Value,
-        *,
-        reason: str,
-        old: Value = None,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Corrected:
-        """Gives the sample of a time another value; `correct_many` explains the arguments.
-
-        See `Twins.correct`.
-        """
-        return self._thread.run(
-            self._async.correct(
-                twin_id,
-                series,
-                time,
-                value,
-                reason=reason,
-                old=old,
-                samples=samples,
-                authors=authors,
-                dry_run=dry_run,
-                public=public,
-                allow_commands=allow_commands,
-                timeout_seconds=timeout_seconds,
-            )
-        )
-
-    def withdraw(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        time: Time,
-        *,
-        reason: str,
-        old: Value = None,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Corrected:
-        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`.
-
-        See `Twins.withdraw`.
-        """
-        return self._thread.run(
-            self._async.withdraw(
-                twin_id,
-                series,
-                time,
-                reason=reason,
-                old=old,
-                samples=samples,
-                authors=authors,
-                dry_run=dry_run,
-                public=public,
-                allow_commands=allow_commands,
-                timeout_seconds=timeout_seconds,
-            )
-        )
-
-    def correct_many(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        changes: Iterable[SampleChange],
-        *,
-        reason: str,
-        samples: Samples | None = None,
-        authors: Sequence[Identity] = (),
-        dry_run: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Corrected:
-        """Replaces or withdraws samples: all are checked first, then each hour is corrected.
-
-        See `Twins.correct_many`.
-        """
-        return self._thread.run(
-            self._async.correct_many(
-                twin_id,
-                series,
-                changes,
-                reason=reason,
-                samples=samples,
-                authors=authors,
-                dry_run=dry_run,
-                public=public,
-                allow_commands=allow_commands,
-                timeout_seconds=timeout_seconds,
-            )
-        )
-
-    def corrections(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        start: Time | None = None,
-        end: Time | None = None,
-    ) -> Sequence[Correction]:
-        """Returns the corrections of the samples from one time until before another, by hour.
-
-        See `Twins.corrections`.
-        """
-        return self._thread.run(self._async.corrections(twin_id, series, start, end))
-
-    def batcher(
-        self,
-        *,
-        max_samples: Annotated[int, Between(1, 10**9)] = 50000,
-        max_age_seconds: Seconds = 10.0,
-        readers: Iterable[str] | None = None,
-        keep: Keep | None = None,
-        copies: Count = 0,
-        ignore_rules: bool = False,
-        public: bool = False,
-        allow_commands: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> SyncBatcher:
-        """Returns a context manager that collects samples and records them in the background.
-
-        See `Twins.batcher`.
-        """
-        return SyncBatcher(
-            self._async.batcher(
-                max_samples=max_samples,
-                max_age_seconds=max_age_seconds,
-                readers=readers,
-                keep=keep,
-                copies=copies,
-                ignore_rules=ignore_rules,
-                public=public,
-                allow_commands=allow_commands,
-                timeout_seconds=timeout_seconds,
-            ),
-            self._thread,
-        )
-
     def migrate(
         self,
         twin_id: TwinName,
@@ -741,6 +558,214 @@ class SyncTwins:
         """
         return self._thread.iterate(self._async.history(twin_id, after_version=after_version))
 
+    def trace(
+        self,
+        twin_id: TwinName,
+        direction: Direction = Direction.DOWNSTREAM,
+        *,
+        max_depth: Count = 10,
+        names: Iterable[LinkName] = (),
+        max_twins: Count = MAX_TWINS,
+        timeout_seconds: Seconds | None = None,
+    ) -> Trace:
+        """Returns the twins reachable over relationships, or only over those in `names`, if any.
+
+        See `Twins.trace`.
+        """
+        return self._thread.run(
+            self._async.trace(
+                twin_id,
+                direction,
+                max_depth=max_depth,
+                names=names,
+                max_twins=max_twins,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def record(
+        self,
+        twin_id: TwinName,
+        samples: Mapping[PathName, Pairs],
+        *,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
+        one_by_one: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[TransactionReceipt]:
+        """Records any number of samples in their order, and returns each transaction's receipt.
+
+        See `Twins.record`.
+        """
+        return self._thread.run(
+            self._async.record(
+                twin_id,
+                samples,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
+                one_by_one=one_by_one,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def correct(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        value: Value,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Gives the sample of a time another value; `correct_many` explains the arguments.
+
+        See `Twins.correct`.
+        """
+        return self._thread.run(
+            self._async.correct(
+                twin_id,
+                series,
+                time,
+                value,
+                reason=reason,
+                old=old,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def withdraw(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`.
+
+        See `Twins.withdraw`.
+        """
+        return self._thread.run(
+            self._async.withdraw(
+                twin_id,
+                series,
+                time,
+                reason=reason,
+                old=old,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def correct_many(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        changes: Iterable[SampleChange],
+        *,
+        reason: str,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Replaces or withdraws samples: all are checked first, then each hour is corrected.
+
+        See `Twins.correct_many`.
+        """
+        return self._thread.run(
+            self._async.correct_many(
+                twin_id,
+                series,
+                changes,
+                reason=reason,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def corrections(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
+    ) -> Sequence[Correction]:
+        """Returns the corrections of the samples from one time until before another, by hour.
+
+        See `Twins.corrections`.
+        """
+        return self._thread.run(self._async.corrections(twin_id, series, start, end))
+
+    def batcher(
+        self,
+        *,
+        max_samples: Annotated[int, Between(1, 10**9)] = 50000,
+        max_age_seconds: Seconds = 10.0,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> SyncBatcher:
+        """Returns a context manager that collects samples and records them in the background.
+
+        See `Twins.batcher`.
+        """
+        return SyncBatcher(
+            self._async.batcher(
+                max_samples=max_samples,
+                max_age_seconds=max_age_seconds,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            ),
+            self._thread,
+        )
+
     def samples(
         self,
         twin_id: TwinName,
@@ -796,31 +821,6 @@ class SyncTwins:
         """
         return self._thread.iterate(
             self._async.calendar_totals(twin_id, series, start, end, every=every, tz=tz)
-        )
-
-    def trace(
-        self,
-        twin_id: TwinName,
-        direction: Direction = Direction.DOWNSTREAM,
-        *,
-        max_depth: Count = 10,
-        names: Iterable[LinkName] = (),
-        max_twins: Count = MAX_TWINS,
-        timeout_seconds: Seconds | None = None,
-    ) -> Trace:
-        """Returns the twins reachable over relationships, or only over those in `names`, if any.
-
-        See `Twins.trace`.
-        """
-        return self._thread.run(
-            self._async.trace(
-                twin_id,
-                direction,
-                max_depth=max_depth,
-                names=names,
-                max_twins=max_twins,
-                timeout_seconds=timeout_seconds,
-            )
         )
 
 
