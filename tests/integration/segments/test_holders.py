@@ -354,7 +354,6 @@ def test_segments_stay_until_their_seal_is_certified(ward, monkeypatch):
     with monkeypatch.context() as patch:
         behind = SimpleNamespace(certified_height=ward.ledger._nodes.height)
         patch.setattr(node.held, "holdings", replace(node.held.holdings, notifier=behind))
-        behind.reached = notifier.reached
         ward.seal(50)
         ward.answer()
         ward.run(notifier.reached(ward.ledger._nodes.height))
@@ -431,7 +430,8 @@ def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger
     (segment,) = (it for it in sealed.copies("insurer") if not it.label.id.is_seal)
     newcomer.held.store.destroy(sealed.day, segment.label.id.name, segment)
     assert sealed.review("insurer")
-    assert sealed.day not in newcomer.upkeep.obstacles
+    obstacles = newcomer.upkeep.obstacles
+    until(lambda: sealed.review("insurer") and sealed.day not in obstacles, "it does not warn")
     kept.review("clinic")
     assert "nobody has sealed them" in " ".join(kept.node("clinic").warnings())
     with refused(Code.SERIES_ERASED):

@@ -252,18 +252,9 @@ def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_
         site.audit(member)
 
 
-def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_height(site):
-    erase(site, "common-erased")
-    site.prune("plant")
-    site.back_up()
-    site.prune("plant")  # so the new epoch's erasures have lower heights than the lost one
-    site.record(UNSEALED, ["common"])
-    erase(site, "erased")
-    site.check("plant", "kept", "later", "common", "alone")
-    site.devnet.down()
-    cut_off = site.samples["common"].pop()
-
-    recover, data = ("consortium", "recover"), ("--data", site.folder / "backup")
+def recover_from(site, source):
+    """Starts fresh nodes. Only the plant has a copy of the chain, and its old node's content."""
+    recover, data = ("consortium", "recover"), ("--data", source)
     file, statement, site.profile = (site.folder / it for it in ("recovery", "stated", "new.toml"))
     answer(*recover, "statement", *data, "--key", site.key("plant"), "--out", statement)
     joins = [word for it in MEMBERS for word in ("--join", make_join(it, site.keys, site.folder))]
@@ -286,6 +277,32 @@ def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_he
         for name in ("content", "content-keys") * is_survivor:
             shutil.move(site.nodes[member].folder / name, new / name)
         site.start(member, new)
+
+
+def test_the_only_survivor_gives_each_fresh_node_its_samples_and_no_erased_one(site):
+    erase(site, "erased", "common-erased")
+    site.check("plant", "kept", "later", "common", "alone")
+    site.prune("plant")
+    site.devnet.down()
+    recover_from(site, site.nodes["plant"].folder / "data")
+    site.check("maker", "kept", "later", "common")
+    site.record(SEALED + timedelta(days=2), ["kept", "common"])
+    site.check("plant", "kept", "later", "common", "alone")
+    site.check("rival", "common")
+
+
+def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_height(site):
+    erase(site, "common-erased")
+    site.prune("plant")
+    site.back_up()
+    site.prune("plant")  # so the new epoch's erasures have lower heights than the lost one
+    site.record(UNSEALED, ["common"])
+    erase(site, "erased")
+    site.check("plant", "kept", "later", "common", "alone")
+    site.devnet.down()
+    cut_off = site.samples["common"].pop()
+
+    recover_from(site, site.folder / "backup")
 
     undone = site.client("plant").twins.samples("erased", "state")
     assert (undone.values, {each.kind for each in undone.gaps}) == ([], {"missing"})

@@ -31,7 +31,7 @@ from twinledger.twins.private.keys import HOURS
 from twinledger.v1 import ledger_service_pb2 as pb
 
 PAGE_COST: Final = 400_000
-FILE_COST: Final = 500
+FILE_COST: Final = 1_000
 """Opening a file and proving one of its leaves takes as long as reading so many samples."""
 _PIECE_SECONDS: Final = 3.0
 """On a busy machine a piece ends early, or its caller would give up and ask for the same again."""
