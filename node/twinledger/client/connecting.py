@@ -287,7 +287,7 @@ class _Connector:
             await asyncio.sleep(_REFRESH_SECONDS)
             try:
                 await session.nodes.return_to_original()
-                if session.needs_protocol and not session.knows_protocol(2 * _REFRESH_SECONDS):
+                if session.needs_protocol and not session.has_protocol_3:
                     await trusted.ask_protocol(session)  # so that no write waits for it
                 await self._refresh_head()
             except NotSigned as error:

@@ -23,7 +23,8 @@ import (
 // A sample counts as a value for its series' name in both sections.
 //
 // A series can turn private at any time, and no declaration makes it public. So the question about
-// series, which is GetWriteTerms, is asked for every transaction.
+// series, which is GetWriteTerms, is asked for every transaction. Without the own node it also goes to a
+// third member, since the recipient could lie.
 
 // A twinPath is a twin's id, and a path that begins with its section or with seriesPrefix.
 type twinPath struct{ twin, path string }
@@ -32,6 +33,7 @@ const (
 	seriesPrefix   = "telemetry/"
 	seriesAtOnce   = 500
 	seriesDepthMax = 16
+	thirdTries     = 2
 )
 
 func (p twinPath) isSeries() bool { return strings.HasPrefix(p.path, seriesPrefix) }
@@ -135,11 +137,13 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	first := slices.IndexFunc(t.values.paths, func(p twinPath) bool {
 		return slices.ContainsFunc(t.values.puts, p.meets)
 	})
+	advice := ""
 	if unknown := l.public.unknown(t.values.paths); first < 0 && len(unknown) > 0 {
 		private, err := l.privateAmong(ctx, n, unknown)
 		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
 		if err == nil && first < 0 && len(t.targets) > 1 {
-			first, err = firstMadePrivate(ctx, cmp.Or(l.ownNode(), n), t)
+			first, err = l.firstMadePrivate(ctx, cmp.Or(l.ownNode(), l.thirdNode(n), n), t)
+			advice = ", since its own transaction may make it private: send the samples separately"
 		}
 		if errors.Is(err, ErrNoLeader) {
 			if ordered, _ := isOrdered(); ordered {
@@ -161,22 +165,23 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 		return nil, errorf(ErrExpired, "it was not sent").with(refused)
 	}
 	path := t.values.paths[first]
-	const format = "%+.80q of %+.80q was not sent; it was kept out of the blocks (operation %d, counted from 0)"
-	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first])
+	const format = "%+.80q of %+.80q was not sent%s; it was kept out of the blocks (operation %d, counted from 0)"
+	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, advice, t.values.operations[first])
 	refusal.Fields = map[string]string{"kept_out": strconv.Itoa(t.values.operations[first])}
 	return nil, asKeptOut(refusal, t, false)
 }
 
-// firstMadePrivate returns the position among the paths of a series that the transaction itself makes
+// firstMadePrivate returns the position among the paths of a series that the transaction itself may make
 // private, or -1. It simulates the operations that could, without their values, and a zero for each batch.
-func firstMadePrivate(ctx context.Context, n *node, t *Transaction) (int, error) {
+func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) (int, error) {
 	signed, body, request := &pb.SignedTransaction{}, &pb.TransactionBody{}, &pb.SimulateRequest{}
 	err := proto.Unmarshal(t.raw, signed)
 	if err = cmp.Or(err, proto.Unmarshal(signed.Body, body)); err != nil {
 		return -1, err
 	}
 	var kept []int
-	hasSamples := false
+	first := -1
+	binds := slices.ContainsFunc(body.Operations, func(it *pb.Operation) bool { return it.GetBindSeries() != nil })
 	for i, operation := range body.Operations {
 		switch kind := operation.Kind.(type) {
 		case *pb.Operation_BindSeries, *pb.Operation_SetPrivateModel, *pb.Operation_TransferTwin:
@@ -185,8 +190,10 @@ func firstMadePrivate(ctx context.Context, n *node, t *Transaction) (int, error)
 		case *pb.Operation_MigrateTwin:
 			kind.MigrateTwin.Changes = nil
 		case *pb.Operation_Record:
-			if hasSamples = len(kept) > 0; !hasSamples {
+			if len(kept) == 0 && !binds {
 				continue
+			} else if first < 0 {
+				first = slices.Index(t.values.operations, i)
 			}
 			for j, batch := range kind.Record.Batches {
 				kind.Record.Batches[j] = &pb.Batch{Series: batch.Series, TimesUs: []int64{1}, Ints: []int64{0}}
@@ -196,18 +203,23 @@ func firstMadePrivate(ctx context.Context, n *node, t *Transaction) (int, error)
 		}
 		kept, request.Operations = append(kept, i), append(request.Operations, Must(Marshal(operation)))
 	}
-	if !hasSamples {
+	if first < 0 {
 		return -1, nil
 	}
 	request.IsPublic = strings.HasPrefix(string(body.Salt), publicSalt)
 	answer, err := n.ledger.Simulate(ctx, request)
-	if errors.Is(err, ErrAccessDenied) { // it may write what it may not simulate
-		return -1, nil
-	} else if code := Code(answer.GetReceipt().GetCode()); code != ErrPropertyIsPrivate && code != ErrSeriesIsPrivate {
+	if code := Code(answer.GetReceipt().GetCode()); code == ErrPropertyIsPrivate || code == ErrSeriesIsPrivate {
+		failed := min(answer.Receipt.GetFailedOperation(), uint32(len(kept)-1))
+		return max(first, slices.Index(t.values.operations, kept[failed])), nil
+	} else if code == "" && !errors.Is(err, ErrAccessDenied) {
 		return -1, err
 	}
-	failed := min(answer.Receipt.GetFailedOperation(), uint32(len(kept)-1))
-	return max(0, slices.Index(t.values.operations, kept[failed])), nil
+	// It failed earlier, or was denied. Only the protocol can still rule out a private series.
+	agreed, err := l.consortium(ctx, n)
+	if protocol, _ := canonicalInts(agreed.GetProtocol()); max(protocol["/before"], protocol["/version"]) < 3 {
+		return -1, err
+	}
+	return first, nil
 }
 
 // asKeptOut turns the refusal of a transaction that would expose a value into its rejection. If
@@ -230,6 +242,14 @@ func (l *Ledger) ownNode() *node {
 		return nil
 	}
 	return l.first((*node).isOwn)
+}
+
+// thirdNode returns a node of neither the own member nor the recipient's, unless those have just failed.
+func (l *Ledger) thirdNode(recipient *node) *node {
+	if !hasPassed(&l.thirdSparedUntil) {
+		return nil
+	}
+	return l.first(func(n *node) bool { return !n.isOwn() && n.member != recipient.member })
 }
 
 // questions lets concurrent calls share a question: one is asked while the next collects paths.
@@ -284,6 +304,20 @@ func (l *Ledger) askNext(n *node) {
 		l.ownSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
 	}
 	q.private, q.err = l.askPrivate(ctx, n, paths, 2*lateAfter)
+	series := slices.DeleteFunc(paths, func(p twinPath) bool { return !p.isSeries() })
+	if third := l.thirdNode(n); third != nil && q.err == nil {
+		for range thirdTries {
+			if private, err := l.askPrivate(ctx, third, series, lateAfter); err == nil {
+				for path, isPrivate := range private {
+					q.private[path] = q.private[path] || isPrivate
+				}
+				return
+			}
+			l.demote(third)
+			third = cmp.Or(l.thirdNode(n), third)
+		}
+		l.thirdSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
+	}
 }
 
 // askPrivate returns the paths that are private by a node's word, after all acknowledged writes.

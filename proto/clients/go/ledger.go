@@ -55,6 +55,7 @@ type Ledger struct {
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	ownSparedUntil   atomic.Int64  // Unix microseconds; set when the own member's node does not answer
+	thirdSparedUntil atomic.Int64  // likewise for the nodes that are asked in its stead
 	unplannedUntil   atomic.Int64  // the same, for questions about models
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]

@@ -1,19 +1,26 @@
-"""The Go and TypeScript clients neither misread a private series nor publish a sample of it."""
+"""Clients neither misread a private series nor publish a sample of it."""
 
 import asyncio
+from dataclasses import replace
 from itertools import product
 
 import pytest
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages
+from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver
-from tests.support.nodes.lying_node import METHODS, trusting
+from tests.support.nodes.lying_node import METHODS, honest, trusting
 from tests.support.twins.every_operation import SINCE_PROTOCOL_3
-from twinledger.client import SyncLedger, Timestamp, connect
+from twinledger.client import Rejected, Samples, SyncLedger, Timestamp, connect, connect_sync
 from twinledger.client import operations as op
+from twinledger.client.delivery.private.single import PrivateWrite
+from twinledger.client.ledger import session_of, writer_of
+from twinledger.client.private_series.privacy import Privacy
+from twinledger.client.sending.trusted import has_private_series
 from twinledger.devnet.upgrading import vote_for_newest
+from twinledger.ledger.limits import DAY_US
 
-pytestmark = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
+in_go_and_typescript = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
 SAMPLES = {"pulse": [[Timestamp(1_735_732_800_000_000), "a secret"]]}
 READERS = ["member:utility"]
 
@@ -27,7 +34,17 @@ def _protocol_3(site: Site) -> None:
     asyncio.run(upgrade())
 
 
+async def record_at_once(site: Site, twin: str, samples: Samples) -> None:
+    """Commits a segment for each day, all in one block."""
+    async with connect(profile=site.profile, identity=site.admin) as ledger:
+        privacy = Privacy.of(None, None, 0)
+        write = await PrivateWrite.of(writer_of(ledger), twin, "pulse", privacy, may_begin=False)
+        await write.check(samples)
+        [_] = await write.send(together=True)
+
+
 @pytest.mark.parametrize("verify", [False, True])
+@in_go_and_typescript
 def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_one(
     site: Site, driver: Driver, ledger: SyncLedger, twin: str, verify: bool
 ):
@@ -37,7 +54,7 @@ def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_
     with site.connect(driver, verify=verify) as client:
         cursor = client.call("update", twin=twin, set={"note": "later reads see it"})["cursor"]
         client.call("watch", prefix=twin, after=cursor)
-        ledger.twins.record(twin, {"pulse": [(time_us + 1, 61)]}, readers=READERS)
+        asyncio.run(record_at_once(site, twin, Samples([time_us + 1, time_us + DAY_US], [61, 62])))
         twins = client.call("get", twin=twin), *client.call("list", prefix=twin)
         assert [each["series"] for each in twins] == [[], []]
         for call, arguments in (("history", {"twin": twin}), ("watched", {"count": 1})):
@@ -46,6 +63,7 @@ def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_
 
 
 @pytest.mark.parametrize("by_default", [False, True])
+@in_go_and_typescript
 def test_a_sample_reaches_no_block_and_no_node_of_another_member(
     site: Site, driver: Driver, client: Client, ledger: SyncLedger, twin: str, by_default: bool
 ):
@@ -67,6 +85,7 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
     assert b"a secret" not in proxy.received
 
 
+@in_go_and_typescript
 def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
     site: Site, driver: Driver, ledger: SyncLedger, twin: str
 ):
@@ -87,11 +106,85 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
         for name, public in product((twin, later), (False, True)):
             with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
                 other.call("record", twin=name, samples=SAMPLES, public=public)
-        with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
-            other.call("submit", operations=with_creation(at_once, twin, "a secret"))
+        secret = with_creation(at_once, twin, "a secret")
+        for operations in (secret, [*messages(op.create_twin(twin)), *secret]):
+            with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
+                other.call("submit", operations=operations)
+        bound_late = with_creation(f"{twin}-open", "Open", "a secret")[1:]
+        bound_late += messages(op.bind_series(f"{twin}-open", ["pulse"], READERS))
+        with pytest.raises(ClientError, match="IS_PRIVATE"):
+            other.call("submit", operations=bound_late)
+        creation = op.create_twin(at_once, model=twin).SerializeToString()
+        proxy.refuse = lambda _, request: Refusal("ACCESS_DENIED") if creation in request else None
+        with pytest.raises(ClientError, match="send the samples separately"):
+            other.call("submit", operations=secret)
     assert (b"no secret" in proxy.received, b"a secret" in proxy.received) == (True, False)
 
 
+def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
+    site: Site, ledger: SyncLedger, twin: str
+):
+    def with_creation(model: str, value: str) -> list[op.Operation]:
+        creation = op.create_twin(twin, model=model, set={"note": value})
+        return [creation, op.record(twin, {"pulse": [(ledger.now_us, value)]})]
+
+    ledger.submit(op.set_private_model(twin, READERS))
+    with (
+        ForeignNode(site) as proxy,
+        connect_sync(profile=trusting(proxy), identity=site.admin, discover=False) as other,
+    ):
+        with pytest.raises(Rejected, match="send the samples separately"):
+            other.submit(*with_creation(twin, "a secret"))
+        other.submit(*with_creation("Open", "no secret"))
+    assert b"a secret" not in proxy.received
+
+
+@in_go_and_typescript
+def test_a_recipient_that_denies_a_private_series_gets_no_sample_of_it(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str
+):
+    ledger.submit(op.create_twin(twin), op.bind_series(twin, ["pulse"], READERS))
+
+    def deny(method: str, answer):
+        if method == "SegmentService.GetWriteTerms":
+            answer.twins[0].series[0].Clear()
+        return answer
+
+    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
+        liar.lie, nodes = deny, (*trusting(liar).nodes, *trusting(third).nodes)
+        profile = replace(trusting(liar), nodes=nodes)
+        with (
+            site.connect(driver, profile=profile) as other,
+            pytest.raises(ClientError, match="IS_PRIVATE"),
+        ):
+            other.call("record", twin=twin, samples=SAMPLES, public=True)
+    assert b"a secret" not in liar.received + third.received
+
+
+def test_python_learns_of_protocol_3_unasked_although_its_recipient_denies_it(
+    site: Site, monkeypatch
+):
+    def deny(method: str, answer):
+        if method == "ConsortiumService.GetConsortium":
+            answer.protocol = b""
+        return answer
+
+    async def learn() -> None:
+        async with connect(profile=profile, identity=site.admin, discover=False) as ledger:
+            session = session_of(ledger)
+            assert not await has_private_series(session)
+            third.lie = honest
+            while not session.has_protocol_3:
+                await ledger.linearize()
+
+    monkeypatch.setattr("twinledger.client.connecting._REFRESH_SECONDS", 0)
+    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
+        liar.lie = third.lie = deny
+        profile = replace(trusting(liar), nodes=(*trusting(liar).nodes, *trusting(third).nodes))
+        asyncio.run(asyncio.wait_for(learn(), 30))
+
+
+@in_go_and_typescript
 def test_a_node_of_an_earlier_release_still_gets_samples(
     site: Site, driver: Driver, ledger: SyncLedger, twin: str, monkeypatch
 ):
@@ -102,6 +195,7 @@ def test_a_node_of_an_earlier_release_still_gets_samples(
         other.call("record", twin=twin, samples=SAMPLES)
 
 
+@in_go_and_typescript
 def test_every_operation_of_protocol_3_gets_the_same_verdict(client: Client, site: Site):
     for each in SINCE_PROTOCOL_3:
         operations = each, op.retire_twin("absent")

@@ -27,6 +27,7 @@ Answer = TypeVar("Answer")
 TIMEOUT_SECONDS: Final = 30.0
 """The default timeout of a call."""
 
+_LEFT_SECONDS: Final = 60.0
 _PROTOCOL_SECONDS: Final = 60.0
 _CATCH_UP_POLL_SECONDS: Final = 0.02
 _CATCH_UP_SECONDS: Final = 2.0
@@ -135,10 +136,11 @@ class Session:
     begun_series: set[tuple[str, str]] = field(default_factory=set)
     spared: dict[Endpoint, float] = field(default_factory=dict)
     _protocol_known_until: float = 0.0
+    _forwards_from: float = 0.0
 
-    def knows_protocol(self, seconds: float = 0.0) -> bool:
-        """Returns whether `has_protocol_3` needs no question, now and for some seconds."""
-        return self.has_protocol_3 or monotonic() + seconds < self._protocol_known_until
+    def knows_protocol(self) -> bool:
+        """Returns whether `has_protocol_3` needs no question."""
+        return self.has_protocol_3 or monotonic() < self._protocol_known_until
 
     def note_protocol(self, record: bytes, *, is_believed: bool) -> None:
         """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
@@ -148,9 +150,15 @@ class Session:
 
     def forward_through(self, endpoint: Endpoint) -> None:
         """Has a node that has just denied protocol 3 get the transactions, if it is the own one."""
-        self.own_forwards = self.is_own(endpoint) and not self.has_protocol_3
+        is_wanted = not self.has_protocol_3 and monotonic() >= self._forwards_from
+        self.own_forwards = is_wanted and self.is_own(endpoint)
         if self.own_forwards and not self.nodes.is_named:
             self.nodes.move_to(endpoint)  # another would have to catch up before each read
+
+    def note_left(self, endpoint: Endpoint) -> None:
+        """Notes a node that failed a transaction, or is late. It may still answer questions."""
+        if self.is_own(endpoint):
+            self.own_forwards, self._forwards_from = False, monotonic() + _LEFT_SECONDS
 
     def is_own(self, endpoint: Endpoint) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""

@@ -413,6 +413,7 @@ class Pipeline:
             self._refusals.note(node, self._last_failure)
             if self._window.settled > settled:
                 pauses.reset()
+            self._session.note_left(node.endpoint)
             self._session.nodes.demote(node)
             await asyncio.sleep(pauses.next(self._last_failure))
 

@@ -104,21 +104,21 @@ class PlainValues:
         deleted: The twins of which it deletes a property, which may then turn private.
         is_public: Whether it is declared public. Its series are not among `paths` then.
         series: The twins and series that get samples, each with the first such operation.
-        rebinds: Whether it has an operation that can make a series private.
+        rebinding: Its operations that can make a series private.
     """
 
-    __slots__ = ("deleted", "is_public", "paths", "put", "rebinds", "series")
+    __slots__ = ("deleted", "is_public", "paths", "put", "rebinding", "series")
 
     def __init__(self, operations: Iterable[Operation], *, is_public: bool = False) -> None:
         self.is_public: bool = is_public
         self.paths: dict[TwinPath, int] = {}
         self.deleted: list[str] = []
         self.series: dict[tuple[str, str], int] = {}
-        self.rebinds: bool = False
+        self.rebinding: list[Operation] = []
         puts, erased = list[TwinPath](), set[TwinPath]()
         for index, operation in enumerate(operations):
             kind = operation.WhichOneof("kind")
-            self.rebinds |= kind in _REBINDING
+            self.rebinding += (operation,) if kind in _REBINDING else ()
             if kind in _CARRYING_FIELDS:
                 message = getattr(operation, kind)
                 for change in message.changes[:]:
@@ -200,7 +200,7 @@ class Disclosure:
         self._public.add(path for path in paths if path not in private)
         series = await self._private_series({it for each in every for it in each.series}, seconds)
         return [
-            not (each.put or self._own_if_rebinding(each))
+            not (each.put or await self._may_turn_private(each, seconds))
             and private.isdisjoint(each.paths)
             and series.isdisjoint(each.series)
             for each in every
@@ -224,8 +224,8 @@ class Disclosure:
             raise
         if refusal is None:
             self._public.add(() if values.is_public else values.paths)
-            return self._own_if_rebinding(values) or node
-        if own := self._own_node():
+            return node
+        if own := self._own_if_up():
             return own
         if await _is_ordered(node, transaction, deadline):  # before its path turned private
             return node
@@ -242,8 +242,8 @@ class Disclosure:
         values = PlainValues(operations, is_public=current_consent().public)
         refusal = await self._refusal(node, values, seconds)
         if refusal is None:
-            return self._own_if_rebinding(values) or node
-        if own := self._own_node():
+            return node
+        if own := self._own_if_up():
             return own
         raise KeptOut.of(refusal, bytes(32))
 
@@ -299,6 +299,9 @@ class Disclosure:
         for twin_id, name in sorted(await self._private_series(values.series, seconds)):
             subject = f"{name} of {twin_id} was not sent"
             return kept_out(Code.SERIES_IS_PRIVATE, values.series[twin_id, name], subject)
+        if await self._may_turn_private(values, seconds):
+            subject = "its transaction may make it private: send the samples separately"
+            return kept_out(Code.SERIES_IS_PRIVATE, min(values.series.values()), subject)
         return None
 
     async def _private_series(
@@ -308,13 +311,17 @@ class Disclosure:
             return set()
         return await write_terms.private_among(self._session, series, seconds)
 
-    def _own_if_rebinding(self, values: PlainValues) -> RemoteNode | None:
-        """Returns the own node for samples that their own transaction may make private."""
-        if values.rebinds and values.series and self._session.has_protocol_3:
-            own = self._own_node()
-            if own and self._session.spared.get(own.endpoint, 0.0) <= time.monotonic():
-                return own
-        return None
+    async def _may_turn_private(self, values: PlainValues, seconds: float) -> bool:
+        if not (values.rebinding and values.series and self._session.has_protocol_3):
+            return False
+        question = values.rebinding, values.series, seconds
+        return not await write_terms.stay_public(self._session, *question)
+
+    def _own_if_up(self) -> RemoteNode | None:
+        """Returns the own node, unless it has just failed a question about series too."""
+        own, session = self._own_node(), self._session
+        is_spared = own and session.spared.get(own.endpoint, 0.0) > time.monotonic()
+        return None if is_spared and session.has_protocol_3 else own
 
     async def _private(
         self, node: RemoteNode, paths: Iterable[TwinPath], seconds: float, has_samples: bool = False

@@ -195,11 +195,15 @@ class Sender:
         refused: tuple[RemoteNode, LedgerError] | None,
         streamed: Streamed | None,
     ) -> TransactionStatus:
+        previous: RemoteNode | None = None
+
         async def attempt(
             node: RemoteNode, seconds: float, begun: Streamed | None = None
         ) -> TransactionStatus:
-            if first and node is not first.node:  # that one has failed, or is late
-                self._session.own_forwards = False
+            nonlocal previous
+            if previous and node is not previous:
+                self._session.note_left(previous.endpoint)
+            previous = node
             if begun is None and not self.disclosure.is_allowed(node, transaction):
                 deadline = Deadline(seconds)
                 node = await self.disclosure.recipient(node, transaction, seconds)

@@ -37,15 +37,17 @@ async def has_private_series(session: Session) -> bool:
 
 
 async def ask_protocol(session: Session) -> RemoteNode | None:
-    """Notes the protocol, and returns the node that has answered, if any."""
-    for node in _in_order(session)[:2]:
+    """Notes the protocol by the own node, which it returns, or else by two others."""
+    nodes = _in_order(session)
+    for node in nodes[: 3 if session.is_own(nodes[0].endpoint) else 2]:
         try:
             request = GetConsortiumRequest()
             answer = await node.consortium.GetConsortium(request, timeout=LATE_SECONDS / 2)
             session.note_protocol(answer.protocol, is_believed=True)
         except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
             _failure(session, node, error)
-        else:
+            continue
+        if session.is_own(node.endpoint):
             return node
     return None
 

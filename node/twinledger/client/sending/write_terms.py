@@ -10,6 +10,9 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Final, NamedTuple, TypeAlias
 
+import grpc
+
+from twinledger.client.connection.failures import RETRYABLE, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.sending.trusted import trusted_answers
@@ -18,6 +21,9 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.twins.private.collections import collection_id, first_kept_day
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
+from twinledger.v1.ledger_service_pb2 import SimulateRequest
+from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.telemetry_pb2 import Batch, Record
 
 Wanted: TypeAlias = Mapping[str, Collection[str]]
 """The names of some series, by twin."""
@@ -259,6 +265,34 @@ async def private_among(
     known = KnownTerms(session, seconds)
     await known.refresh(by_twin(series))
     return {it for it in series if known.twins[it[0]].series[it[1]].is_private}
+
+
+async def stay_public(
+    session: Session,
+    operations: Sequence[Operation],
+    series: Collection[tuple[str, str]],
+    seconds: float | None,
+) -> bool:
+    """Returns whether series take a public zero after operations, whose values are left out."""
+    trial = [Operation.FromString(each.SerializeToString()) for each in operations]
+    for each in trial:
+        if (kind := each.WhichOneof("kind")) in ("create_twin", "migrate_twin"):
+            getattr(each, kind).ClearField("changes")
+    for twin_id, names in by_twin(series).items():
+        zeros = [Batch(series=name, times_us=[1], ints=[0]) for name in names]
+        trial.append(Operation(record=Record(twin_id=twin_id, batches=zeros)))
+    request = SimulateRequest(operations=[it.SerializeToString() for it in trial], is_public=True)
+
+    async def code_of(node: RemoteNode, seconds: float) -> str:
+        try:
+            return (await node.ledger.Simulate(request, timeout=seconds)).receipt.code
+        except grpc.aio.AioRpcError as error:
+            if (code := from_answer(error, node.address).code) in RETRYABLE:
+                raise
+            return code
+
+    codes = await trusted_answers(session, code_of, str.encode, seconds)
+    return not any(codes)
 
 
 def by_twin(series: Collection[tuple[str, str]]) -> Wanted:

@@ -66,6 +66,16 @@ async def test_samples_go_through_the_own_node_unless_that_fails(nodes: Nodes, i
 
 
 @looped
+async def test_an_own_node_that_answers_but_takes_no_transaction_is_left_alone(nodes: Nodes):
+    own, other = nodes(2)
+    own.steps.extend([Refusal("NO_LEADER")] * 3)
+    async with connected(own, other, identity=of_member(own)) as ledger:
+        for value in range(3):
+            await ledger.submit(op.record("a", {"x": [(ledger.now_us + 10**8 + value, value)]}))
+    assert (len(own.steps), len(other.received)) == (2, 3)
+
+
+@looped
 async def test_many_transactions_share_questions_and_keep_their_order(
     node: FakeNode, identity: Identity
 ):

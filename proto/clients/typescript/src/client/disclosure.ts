@@ -9,8 +9,8 @@
  * A series can turn private at any time, and no declaration makes it public. So the question about
  * series, which is GetWriteTerms, is asked for every transaction.
  *
- * The own member's node is asked, since another could deny that a path is private. Only if that one
- * does not answer is the recipient's word taken.
+ * The own member's node is asked, since another could deny that a path is private. If that one does
+ * not answer, the recipient is asked, and about series a third member too.
  */
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -18,10 +18,12 @@ import { fromHex } from "../core/bytes.js";
 import { Timestamp } from "../core/canonical.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
+import { ConsortiumService } from "../v1/consortium_service_pb.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
 import { SegmentService } from "../v1/segment_service_pb.js";
 import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
+import { fields, int, stored } from "../verify/shapes.js";
 import { ATTEMPT_MS, LATE_MS } from "./attempts.js";
 import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected, UnknownMethod } from "./failures.js";
 import { Limit } from "./limit.js";
@@ -35,6 +37,7 @@ const { getHead, getReadHeight, getTransaction, simulate } = LedgerService.metho
 const PATHS_AT_ONCE = 128;
 const SERIES_AT_ONCE = 500;
 const SERIES_DEPTH_MAX = 16;
+const THIRD_TRIES = 2;
 /** More than the longest path takes in a question, in bytes and in work. */
 const PATH_BYTES = 1024n;
 const PATH_WORK = 300n;
@@ -145,6 +148,7 @@ export class Disclosure {
   readonly #public = new Map<string, { until: number; paths: Set<string> }>();
   #additions = 0;
   #ownSparedUntil = 0;
+  #thirdSparedUntil = 0;
   /** For each recipient the question that has not begun, which concurrent calls join. */
   readonly #next = new Map<RemoteNode, { paths: Set<string>; answer: Promise<Set<string>> }>();
 
@@ -165,14 +169,14 @@ export class Disclosure {
     const values = new PlainValues(body.operations, isDeclared);
     for (const twinId of values.deleted) this.#public.delete(twinId);
     let hidden: string | undefined;
+    let advice = "";
     try {
       hidden = values.put ?? (await this.#firstPrivate(node, values, limit));
-      hidden ??= await firstMadePrivate(
-        this.#ownNode() ?? node,
-        body.operations,
-        isDeclared,
-        limit,
-      );
+      if (hidden === undefined) {
+        const asked = this.#ownNode() ?? this.#thirdNode(node) ?? node;
+        hidden = await firstMadePrivate(asked, body.operations, isDeclared, limit);
+        advice = ", since its own transaction may make it private: send the samples separately";
+      }
     } catch (error) {
       if (hasCode(error, "NO_LEADER") && (await isOrdered(node, transaction, limit))) return node;
       throw error;
@@ -183,7 +187,7 @@ export class Disclosure {
     if (await isOrdered(node, transaction, limit)) return node; // before its path turned private
     // Nodes forget the id of an expired transaction, so it may have been ordered all the same.
     if (body.expiresAtUs < this.session.nowUs) throw new NotAccepted("EXPIRED", "it was not sent");
-    const detail = `${excerpt(hidden)} was not sent`;
+    const detail = `${excerpt(hidden)} was not sent${advice}`;
     throw new Rejected("PROPERTY_IS_PRIVATE", detail, keptOutReceipt(transaction));
   }
 
@@ -243,7 +247,24 @@ export class Disclosure {
       if (error instanceof NotSigned) throw error;
       this.#ownSparedUntil = performance.now() + SPARED_MS;
     }
-    return this.#ask(node, paths, limit, LATE_MS * 2);
+    const hidden = await this.#ask(node, paths, limit, LATE_MS * 2);
+    for (let tries = 1; tries <= THIRD_TRIES; tries++) {
+      const third = this.#thirdNode(node);
+      if (!third) break;
+      try {
+        return new Set([...hidden, ...(await privateSeries(third, paths, limit, LATE_MS))]);
+      } catch (error) {
+        if (error instanceof NotSigned) throw error;
+        this.session.nodes.demote(third);
+        if (tries === THIRD_TRIES) this.#thirdSparedUntil = performance.now() + SPARED_MS;
+      }
+    }
+    return hidden;
+  }
+
+  #thirdNode(recipient: RemoteNode): RemoteNode | undefined {
+    if (performance.now() < this.#thirdSparedUntil) return undefined;
+    return this.session.nodes.first((node) => !node.isOwn && node.member !== recipient.member);
   }
 
   #ownNode(): RemoteNode | undefined {
@@ -312,7 +333,7 @@ async function privateSeries(node: RemoteNode, paths: Set<string>, limit: Limit,
 }
 
 /**
- * Names the samples that their own transaction makes private, if any. It simulates the operations
+ * Names the samples that their own transaction may make private, if any. It simulates the operations
  * that could, without their values, and a zero for each batch.
  */
 async function firstMadePrivate(
@@ -322,8 +343,9 @@ async function firstMadePrivate(
   limit: Limit,
 ): Promise<string | undefined> {
   const kept: Operation["kind"][] = [];
+  const binds = original.some(({ kind }) => kind.case === "bindSeries");
   for (const { kind } of original) {
-    if (kind.case === "record" ? kept.length : REBINDING.has(kind.case)) kept.push(kind);
+    if (kind.case === "record" ? kept.length || binds : REBINDING.has(kind.case)) kept.push(kind);
   }
   if (!kept.some((kind) => kind.case === "record")) return undefined;
   const operations = kept.map((kind) => {
@@ -337,10 +359,17 @@ async function firstMadePrivate(
     // It may write what it may not simulate.
     (error) => (hasCode(error, "ACCESS_DENIED") ? undefined : Promise.reject(error)),
   );
-  if (receipt?.code !== "PROPERTY_IS_PRIVATE" && receipt?.code !== "SERIES_IS_PRIVATE")
-    return undefined;
-  const failed = kept[receipt.failedOperation ?? 0];
-  return failed?.case === "record" ? `${failed.value.twinId}/telemetry` : "telemetry";
+  // If it failed earlier, or was denied, only the protocol can still rule out a private series.
+  if (receipt?.code === "" || !(await hasProtocol3(node, limit))) return undefined;
+  const failed = kept.slice(receipt?.failedOperation).find((kind) => kind.case === "record");
+  return failed ? `${failed.value.twinId}/telemetry` : "telemetry";
+}
+
+async function hasProtocol3(node: RemoteNode, limit: Limit): Promise<boolean> {
+  const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
+  if (protocol.length === 0) return false;
+  const { before, version } = stored(protocol, fields({ before: int, version: int }), "a protocol");
+  return before >= 3 || version >= 3;
 }
 
 /** Splits a path. One that is invalid or too deep may lie below a private one, so it is cut short. */
