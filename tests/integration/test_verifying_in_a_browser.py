@@ -474,6 +474,8 @@ def test_a_private_series_with_a_gap_is_proven_only_in_part(shared: HtmlVerifier
 def test_an_erasure_file_says_who_destroyed_what_and_who_keeps_a_part(shared: HtmlVerifier):
     confirmed, *_, unconfirmed = (each for each, _ in erasure_files())
     assert shared.check(confirmed) == "PROVEN"
-    assert "STILL HELD: utility may keep data of telemetry/flow." in shared.texts("#result")[0]
+    [text] = shared.texts("#result")
+    assert "telemetry/flow and telemetry/heat as of" in text, "a retention is no erasure"
+    assert "STILL HELD: utility may keep data of telemetry/flow and telemetry/kept." in text
     assert shared.check(unconfirmed) == "NOT PROVEN"
     assert "it lacks the word of utility" in shared.texts("#result")[0]

@@ -208,9 +208,10 @@ def _sentences(
     confirmed: dict[Duty, Statement | CollectionStatement],
 ) -> Iterator[str]:
     former = " Some was for all companies: any that has left was not asked, and may still have it."
+    lost = [each for each in confirmed if each.asked] or confirmed  # a retention is no erasure
     yield (
         f"Every company that had to destroy private data of twin {name(twin_id)} at"
-        f" {_paths(confirmed)} as of {moment(header.time_us)} (block {header.height}) has confirmed"
+        f" {_paths(lost)} as of {moment(header.time_us)} (block {header.height}) has confirmed"
         f" that it did.{former if any(each.is_of_all for each in confirmed) else ''}"
     )
     held = {(each.member, each.path) for each in duties if each.holds}

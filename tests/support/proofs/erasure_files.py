@@ -22,6 +22,7 @@ def erasure_files() -> Iterator[tuple[ProofFile, str]]:
     """Yields each file with its verdict, a valid one first."""
     it = Holder()
     it.bind("flow", keep_days=5)
+    it.bind("kept", keep_days=5)
     it.do(op.bind_series("pump", ["heat"], ["all", US]))
     it.do(op.put_content("pump", PATH, bytes(32), [THEM, US]))
     flow, heat = (slots(it, series=name).popitem()[1].collection for name in ("flow", "heat"))
@@ -30,6 +31,7 @@ def erasure_files() -> Iterator[tuple[ProofFile, str]]:
     it.do(op.erase_series("pump", ["heat"]), op.erase_content("pump", PATH))
     height = it.size - 1
     keys = [f"content/{PATH}".encode(), b"private/telemetry/flow", b"private/telemetry/heat"]
+    keys.append(b"private/telemetry/kept")
     claims = parts_claim(it.builder(), {"pump": keys}, height), it.builder().head_claim()
     bundles, chain_id, words = [it.file("", each).raw for each in claims], it.genesis.chain_id, {}
     for member in ("maker", "utility"):

@@ -145,6 +145,7 @@ def test_the_right_to_correct_is_a_condition_too():
     it.send(0, *[Leaf(it.slot(name) | 1, notes=[note]) for name in ("aside", "flow", "secret")])
     claim = it.claim("totals", (0, 24))
     assert it.proven(claim).claim.series.unproven_rights == ("utility/admin",)
+    assert "had the right" in it.proven(claim).not_proven[0], "the explorer's card has no other"
     assert_reference_agrees(it.file("", claim))
 
 

@@ -58,6 +58,16 @@ def deliver_proof(
         print_warnings(warnings)
 
 
+def print_condition(proof: Proof) -> None:
+    """Tells a proof's maker how to avoid the condition in its verdict, if it has one."""
+    if proof.proven.claim.facts.get("makers_word", {}).get("rights"):
+        click.echo(
+            "Its figures hold only IF their authors had the right to send them. To avoid that"
+            " condition, wait until your member's mirror has sealed or confirmed these days"
+            " (docs/private-series.md#mirrors-and-seals)."
+        )
+
+
 def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
     """Prints the statements of a saved proof, and how to check it."""
     for sentence in proof.proven.summary[:2]:
@@ -70,6 +80,7 @@ def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | No
         click.echo(f"Whoever gets this proof learns {held}; no erasure takes that back.")
         if proof.series and proof.series.detail != "samples":
             click.echo("Totals hide only samples that are sealed, in hours without a correction.")
+    print_condition(proof)
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.
         chain_id = connection.target.trusted.chain_id.hex()

@@ -19,7 +19,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import confirm, print_json, wants_json
-from twinledger.cli.shell.proving import save_proof
+from twinledger.cli.shell.proving import print_condition, save_proof
 from twinledger.client import Proof, Question
 from twinledger.files import platform
 from twinledger.files.extras import missing_extra
@@ -204,6 +204,7 @@ def _print_disclosure(case: Case) -> None:
     for heading, sentences in sections.items():
         if sentences:
             click.echo("\n  ".join([heading, *sentences]) + "\n")
+    print_condition(case.proof)
 
 
 def _save(case: Case, out: Path | None) -> Path:

@@ -80,7 +80,8 @@ def end_height(scope: Scope, related_heights: Sequence[int]) -> int:
     )
     heights = [*related_heights, *(view.scalar(each) or 0 for each in queries)]
     created = view.scalar(of_twin.where(updates.c.version == 1)) or 0
-    if max(heights) < created and not readable.has_samples_before(view, scope.twin_id, scope.to_us):
+    is_early = max(heights) < created and not scope.private_series  # their samples make no update
+    if is_early and not readable.has_samples_before(view, scope.twin_id, scope.to_us):
         detail = f"{scope.twin_id} has nothing dated before {moment(scope.to_us)}"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose a later end")
     last = scope.last_height(scope.twin_id)

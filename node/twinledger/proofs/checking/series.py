@@ -94,12 +94,12 @@ def _statements(series: ProvenSeries) -> tuple[str, ...]:
 
 
 def series_limits(series: ProvenSeries) -> tuple[str, ...]:
-    """Returns what a reader might wrongly take to be proven."""
+    """Returns what a reader might wrongly take to be proven. A card shows only the first."""
     conditional = {
         "The figures of the whole period: this file has gaps.": series.gaps,
-        "That a seal holds what was sent: that is the word of those who vouch.": series.seals,
         f"That {phrases.names(series.unproven_rights)} had the right to send unsealed data: that is"
         " the word of the proof's maker.": series.unproven_rights,
+        "That a seal holds what was sent: that is the word of those who vouch.": series.seals,
         "That unsealed values fit the twin's model: the ledger never saw them.": series.authors,
         LIMITS[0]: series.seals or series.public,
     }

@@ -41,7 +41,7 @@ def main_sentence(facts: dict[str, Any]) -> str:
         if any(len(each["vouchers"]) <= 1 for each in facts["seals"]):
             conditions.append("by the word of ONE company")
         if authors := facts["makers_word"]["rights"]:
-            conditions.append(f"IF {_some(authors)} had the right to change this series")
+            conditions.append(f"IF {_some(authors)} had the right to send this data")
         when += f", {' and '.join(conditions)}," if conditions else ""
         return f"On {when} the ledger had recorded {phrase}. {totals_wording.corrected(totals)}"
     totals, gaps = facts["partial_totals"], plural(len(facts["gaps"]), "gap")
@@ -65,9 +65,11 @@ def source_sentences(facts: dict[str, Any]) -> Iterator[str]:
     if facts["authors"]:
         authors = facts["makers_word"]["rights"]
         right = f"that {_some(authors)} had the right to send it, and " if authors else ""
+        advice = " To avoid this condition, ask the owner for a proof once it has sealed the data."
         yield (
             f"The data that is not sealed was sent by {_some(facts['authors'])}. Only the proof's"
             f" maker says {right}that it fits the twin's model, if there is one."
+            + (advice if authors else "")
         )
     if facts["public"]:
         public = plural(facts["public"], "sample")

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import HOUR_US, Rig, rig_in
+from twinledger.cli.shell.proving import print_condition
 from twinledger.client import Code, LedgerWarning, proofs
 from twinledger.client import operations as op
 from twinledger.mirror.cases.assembling import make_case
@@ -79,3 +80,15 @@ def test_evidence_has_a_private_series_only_for_its_readers_and_its_period(ward:
     assert "The series pulse: private." in str(none.notes.left_out)
     assert not none.proof.proven.claim.facts["series"], "its public totals would pass for all"
     assert values_in(case("utility/admin", from_us=START_US + HOUR_US + 1).proof) == [LATE]
+
+
+def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(ward: Rig, capsys):
+    ward.write(op.create_twin("vat"))
+    samples = {name: [(START_US, EARLY)] for name in ("acid", "brix", "ph")}
+    ward.wait_for(ward.ledger.twins.record("vat", samples, readers=["member:utility"])[-1].height)
+    request = CaseRequest("vat", from_us=START_US, to_us=START_US + HOUR_US)
+    proof = ward.run(make_case(ward.mirror, "utility/admin", request)).proof
+    assert values_in(proof) == [EARLY]
+    assert "ask the owner for a proof" in str(proof.proven.overview)
+    print_condition(proof)
+    assert "sealed or confirmed" in capsys.readouterr().out

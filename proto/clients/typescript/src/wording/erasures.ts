@@ -15,7 +15,8 @@ export function* erasureSentences({
   duties,
   confirmed,
 }: VerifiedErasure): Generator<string> {
-  const data = `private data of twin ${name(id)} at ${paths(confirmed)}`;
+  const asked = confirmed.filter((each) => each.asked); // a retention is no erasure
+  const data = `private data of twin ${name(id)} at ${paths(asked.length ? asked : confirmed)}`;
   const former = confirmed.some((each) => each.isOfAll)
     ? " Some was for all companies: any that has left was not asked, and may still have it."
     : "";

@@ -140,11 +140,11 @@ function* ofState({ totals }: CheckedState): Generator<string> {
 
 function* ofSeries(claim: CheckedSeries): Generator<string> {
   if (!claim.complete) yield "The figures of the whole period: this file has gaps.";
-  if (claim.seals.length)
-    yield "That a seal holds what was sent: that is the word of those who vouch.";
   if (claim.unprovenRights.length) {
     yield `That ${names(claim.unprovenRights)} had the right to send unsealed data: that is the word of the proof's maker.`;
   }
+  if (claim.seals.length)
+    yield "That a seal holds what was sent: that is the word of those who vouch.";
   if (claim.authors.length)
     yield "That unsealed values fit the twin's model: the ledger never saw them.";
   if (claim.seals.length || claim.publicCount) yield AUTHORS;

@@ -31,7 +31,7 @@ export function mainSentence(claim: CheckedSeries): string {
   const unproven = some(claim.unprovenRights.map(name));
   const conditions = [
     claim.seals.some((it) => it.vouchers.length <= 1) && "by the word of ONE company",
-    unproven && `IF ${unproven} had the right to change this series`,
+    unproven && `IF ${unproven} had the right to send this data`,
   ].filter(Boolean);
   const word = conditions.length ? `, ${conditions.join(" and ")},` : "";
   if (claim.complete)
@@ -82,7 +82,9 @@ export function* sourceSentences({
     const unproven = some(unprovenRights.map(name));
     const right = unproven && `that ${unproven} had the right to send it, and `;
     const word = `Only the proof's maker says ${right}that it fits the twin's model, if there is one.`;
-    yield `The data that is not sealed was sent by ${some(authors.map(name))}. ${word}`;
+    const advice =
+      " To avoid this condition, ask the owner for a proof once it has sealed the data.";
+    yield `The data that is not sealed was sent by ${some(authors.map(name))}. ${word}${unproven && advice}`;
   }
   if (publicCount) {
     yield `The figures include ${plural(publicCount, "sample")} from before the series was private.`;
