@@ -1,15 +1,18 @@
 """Removes from the files what the member has lost, what has expired, and what a recovery undid."""
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Mapping
 
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.rows import ints, pc
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Head, Kind
+from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.mirror.lake.statements import among
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.days import find_day
+from twinledger.twins.private.days import Day, find_day
 from twinledger.twins.private.keys import PART_MASK
 
 
@@ -72,24 +75,44 @@ def expire(work: Work) -> None:
                 _drop(work, DayId(collection, day))
 
 
-def retake(work: Work, days: set[DayId]) -> None:
-    """Drops days so that they are taken in again. Until then queries see them as pending."""
+def retake(work: Work, days: Mapping[DayId, int]) -> None:
+    """Drops all but so many first segments of some days. Queries see the others as pending."""
     store, manifest = work.store, work.store.manifest
     with manifest.transaction():
         corrected = {at.day for at in days if manifest.files_of(Kind.CORRECTIONS, at)}
         targets = [file for at in days for file in manifest.files_of(Kind.CORRECTIONS, at)]
-        for at in days:
-            _drop(work, at)
+        for at, kept in days.items():
+            if kept:
+                _shorten(work, at, kept)
+            else:
+                _drop(work, at)
+        changed = {at for at, kept in days.items() if kept}
         for day in corrected:  # the totals of an earlier binding may have had these corrections
             last = max(each.last_slot for each in targets if each.day == day)
             files = manifest.files(
                 "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, day, last
             )
-            for at in {each.at for each in files}:
-                samples = store.scan(Kind.SAMPLES, [each for each in files if each.at == at])
-                slots = store.rows(f"SELECT DISTINCT slot FROM {samples} ORDER BY slot")
-                figures.sum_day(store, at, [slot for (slot,) in slots])
+            changed.update(each.at for each in files)
+        for at in changed:
+            samples = store.scan(Kind.SAMPLES, manifest.files_of(Kind.SAMPLES, at))
+            slots = store.rows(f"SELECT DISTINCT slot FROM {samples} ORDER BY slot")
+            figures.sum_day(store, at, [slot for (slot,) in slots])
         manifest.run("UPDATE lake SET height = 0")
+
+
+def _shorten(work: Work, at: DayId, segments: int) -> None:
+    """Drops a day's totals, and all that came after its first segments."""
+    store, manifest = work.store, work.store.manifest
+    store.replace(figures.totals_with(store, at))
+    last, height = ints([segments])[0], manifest.entry(at, segments).origin.height
+    for file in manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at):
+        if file.last_height >= height:
+            kept = (it.filter(pc.less_equal(it["segment"], last)) for it in store.read([file]))
+            store.replace([file], store.rewrite(file, kept))
+    for table, column in (("segments", "number"), ("omissions", "segment")):
+        manifest.run(f"DELETE FROM {table} WHERE {OF_DAY} AND {column} > ?", *at, segments)
+    manifest.set_day(at, segments=segments, digest=manifest.digest(at, segments))
+    manifest.next_version()
 
 
 def _drop(work: Work, at: DayId) -> None:
@@ -102,10 +125,10 @@ def _drop(work: Work, at: DayId) -> None:
 
 
 def follow_other_chain(work: Work) -> None:
-    """Keeps only the days whose segments are still the ledger's, and of which nothing is gone."""
+    """Keeps the segments that are still the ledger's, since the lake may be their last copy."""
     manifest, work.seen = work.store.manifest, Head()
     with work.state() as state:
-        restored, days = set(), set()
+        restored, days, differing = set(), {}, {}
         for collection, slot in manifest.run("SELECT collection, slot FROM hidden"):
             named = find_binding(state, slot)
             if not named or named[2].is_held_by(work.member) or named[2].collection != collection:
@@ -115,15 +138,35 @@ def follow_other_chain(work: Work) -> None:
             if (
                 at.collection in restored
                 or record is None
-                or record.digest != row.digest
+                or not row.digest
+                or at in work.store.to_retake
                 or row.source_seal > max((each.number for each in record.seals), default=0)
             ):
-                days.add(at)
-    retake(work, days)
+                days[at] = 0
+            elif record.digest != row.digest:
+                differing[at] = record
+    retake(work, days | {at: _common_segments(work, at, it) for at, it in differing.items()})
     with manifest.transaction():
         for collection in restored:
             manifest.run("DELETE FROM hidden WHERE collection = ?", collection)
         manifest.run("DELETE FROM collections")
-        manifest.run("UPDATE days SET checked_root = x''")  # the answer may be lost
+        # Seals and answers may be lost.
+        manifest.run("UPDATE days SET checked_root = x'', sealed = 0, dispute = ''")
         block = work.seen.block_height, work.seen.block_hash
         manifest.run("UPDATE lake SET block_height = ?, block_hash = ?", *block)
+
+
+def _common_segments(work: Work, at: DayId, record: Day) -> int:
+    """Returns how many first segments of a day are known to be the same in lake and ledger."""
+    manifest, count = work.store.manifest, 0
+    with suppress_codes(
+        Code.CONTENT_UNAVAILABLE, Code.SERIES_ERASED, Code.NOT_A_READER, Code.MALFORMED
+    ):
+        if manifest.digest(at, record.segments) == record.digest:
+            return record.segments
+        entries = work.start(NodeCalls.entries, at, record, 0, bytes(32)).result()
+        for entry in entries[: manifest.day(at).segments]:
+            if entry.link != manifest.entry(at, entry.number).link:
+                break
+            count += 1
+    return count

@@ -89,7 +89,7 @@ class Keeper:
         if work.may_try("take in again"):
             with work.attempt("take in again"):
                 if not self._is_astray:
-                    erasing.retake(work, work.store.to_retake)
+                    erasing.retake(work, dict.fromkeys(work.store.to_retake, 0))
                     work.store.to_retake.clear()
                 elif work.start(NodeCalls.is_caught_up).result():
                     erasing.follow_other_chain(work)
