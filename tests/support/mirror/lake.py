@@ -51,11 +51,13 @@ class Files:
                 leaf.values.append(value)
         return self.commit([leaves[key] for key in sorted(leaves)], time_us // DAY_US, by)
 
-    def correct(self, slot: int, *changes: SampleChange, reason: str = "recalibrated") -> bytes:
+    def correct(
+        self, slot: int, *changes: SampleChange, reason: str = "recalibrated", by: Signer = UTILITY
+    ) -> bytes:
         """Commits corrections of one hour."""
         day, hour = divmod(changes[0].time_us // HOUR_US, 24)
         notes = [correction_note(each, reason) for each in changes]
-        return self.commit([Leaf(slot | hour, notes=notes)], day)
+        return self.commit([Leaf(slot | hour, notes=notes)], day, by)
 
     def commit(
         self, leaves: list[Leaf], day: int, by: Signer = UTILITY, spoil: Any = None

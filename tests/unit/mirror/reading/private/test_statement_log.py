@@ -84,6 +84,15 @@ def test_a_full_table_is_made_anew_also_behind_a_pooler(site, postgres, connect,
             assert matches(site) == matches(site) == ["tank-high", "tank-open"]
 
 
+def test_a_ledger_without_private_series_needs_no_table(postgres, tmp_path, monkeypatch):
+    for name in ("prepare", "hide"):
+        monkeypatch.delattr(hidden_parameters, name)
+    with Site(postgres.new_database(), tmp_path) as site:
+        site.run(op.create_twin("tank"))
+        site.record("tank", "level", [(T0, 70.0)])
+        assert (matches(site), site.ask(ranking.rank, "level").total) == (["tank"], 1)
+
+
 def test_a_role_without_temporary_tables_gets_only_public_answers(site, postgres, connect):
     name = site.database.name.rpartition("/")[2]
     postgres.execute(f"REVOKE TEMPORARY ON DATABASE {name} FROM PUBLIC")

@@ -134,6 +134,14 @@ def test_a_former_reader_keeps_its_period_but_has_no_present_value(site):
     assert site.ask(twins.get, "vat", time_us=T0 + HOUR_US, by=OTHER).series[0].last.value == 1
 
 
+def test_a_gap_covers_the_sample_of_a_fast_clock_after_a_change_of_readers(site):
+    time_us = site.chain.now_us + HOUR_US // 12
+    site.files.record({site.bind("vat"): [(time_us, 1.0)]})
+    site.bind("vat", BOTH, replaces=True)
+    site.kept.catch_up()
+    assert kinds(site.ask(samples.page, "vat", "level", from_us=time_us, by=OTHER)) == ["private"]
+
+
 def test_expired_days_are_a_gap(site):
     site.files.record({site.bind("vat", keep_days=5): [(T0, 1.0)]})
     site.kept.catch_up()

@@ -62,7 +62,8 @@ def _by_terms(
     if record is None or not record.day_bits:
         return "", None
     from_us = max(binding.from_us, record.first_day * DAY_US)
-    to_us = min(binding.to_us, (record.first_day + record.day_bits.bit_length()) * DAY_US)
+    end_us = (record.first_day + record.day_bits.bit_length()) * DAY_US
+    to_us = min(binding.to_us + SAMPLE_LEAD_US_MAX + 1, end_us)  # a clock may have been fast
     if needs_extra(view, [binding]):
         lacking = Gap(GapKind.MISSING, from_us, to_us, code=Code.MISSING_EXTRA.value)
         return "", _within(lacking, period)
