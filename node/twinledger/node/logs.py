@@ -4,6 +4,7 @@ import json
 import logging
 import sys
 import threading
+import traceback
 from datetime import UTC, datetime
 from types import TracebackType
 from typing import Final
@@ -38,6 +39,26 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line, default=str, ensure_ascii=False)
 
 
+def hide_error_texts(record: logging.LogRecord) -> bool:
+    """Leaves only the types and frames of a record's exceptions, whose texts can quote a value."""
+    if isinstance(record.msg, BaseException):
+        record.msg, record.args = type(record.msg).__name__, ()
+    error, chain = record.exc_info[1] if record.exc_info else None, list[BaseException]()
+    while error is not None and error not in chain:
+        chain.append(error)
+        first = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else None
+        error = first or error.__cause__ or error.__context__
+    if chain:
+        record.exc_info, record.traceback = None, "\n\n".join(map(_outline, reversed(chain)))
+    return True
+
+
+def _outline(error: BaseException) -> str:
+    frames = "".join(traceback.format_tb(error.__traceback__))
+    reason = f": {error.strerror}" if isinstance(error, OSError) and error.strerror else ""
+    return f"Traceback (most recent call last):\n{frames}{type(error).__name__}{reason}"
+
+
 def is_news(record: logging.LogRecord) -> bool:
     """Returns False for a record that only says that a client left before its answer.
 
@@ -47,11 +68,13 @@ def is_news(record: logging.LogRecord) -> bool:
     return not isinstance(error, grpc.aio.BaseError) or isinstance(error, grpc.aio.UsageError)
 
 
-def configure_logs(node_id: str, level: str) -> None:
+def configure_logs(node_id: str, level: str, *, hides_error_texts: bool = False) -> None:
     """Sends this process's logs, warnings and uncaught exceptions to standard error."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter(node_id))
     handler.addFilter(is_news)
+    if hides_error_texts:
+        handler.addFilter(hide_error_texts)
     logging.basicConfig(handlers=[handler], level=level.upper(), force=True)
     logging.captureWarnings(capture=True)
     sys.excepthook = _log_uncaught

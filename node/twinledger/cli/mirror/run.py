@@ -147,7 +147,7 @@ def run(
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
     from twinledger.portal import running  # slow to import
 
-    configure_logs(source.identity.name, "info")
+    configure_logs(source.identity.name, "info", hides_error_texts=True)
     address = names.host_and_port(probes) if probes else None
     announce = partial(_announce, settings)
     arguments = source, files.folder, files.database, settings, announce, address

@@ -1,6 +1,7 @@
 """Runs queries in a few threads, so that neither they nor their askers can hold up the rest."""
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, asynccontextmanager, contextmanager
@@ -52,6 +53,9 @@ def as_mirror() -> Iterator[None]:
         yield
     except LedgerError as error:
         raise for_principal(error) from None
+
+
+_logger = logging.getLogger(__name__)
 
 
 class Mirror:
@@ -139,7 +143,12 @@ class Mirror:
         running = loop.run_in_executor(self._pool, answer)
         # A thread cannot be cancelled, so it keeps its turn even if the asker has left.
         running.add_done_callback(partial(end_turn, turn))
-        return await asyncio.shield(running)
+        try:
+            return await asyncio.shield(running)
+        except LedgerError as error:
+            if error.code is Code.INTERNAL:  # pages and streams only display it
+                _logger.exception("a query failed")
+            raise
 
     def _open_lake(self, loop: asyncio.AbstractEventLoop, stack: ExitStack, view: View) -> Snapshot:
         """Opens the lake in a query's thread. A segment comes a moment after its block.

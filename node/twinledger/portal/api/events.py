@@ -229,9 +229,20 @@ def _batch(
     for at, added in groupby(private, lambda it: max(_cursor_of(it), cursor or end)):
         events[at] = replace(events.get(at, UpdatesEvent(at, ())), private=tuple(added))
     hashes = chain.hashes(view, {each.height for each in (end, *events)})
-    texts = (_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events))
+    texts = [_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events)]
+    if awaited.given_up:
+        texts.append(_Position.of(end, hashes).event("warning", _given_up(awaited.given_up)))
     is_complete = batch.complete and end == batch.cursor and not awaited.due
     return _Batch("".join(texts), _Position.of(end, hashes), is_complete, awaited)
+
+
+def _given_up(first: Cursor) -> object:
+    return {
+        "code": "SERIES_HAS_GAPS",
+        "message": "Too many segments are missing, so this stream no longer waits for the oldest.",
+        "next_step": "Read the periods of its open gaps later, or begin a stream after `cursor`.",
+        "fields": {"cursor": str(first.height - 1)},
+    }
 
 
 def _cursor_of(update: TwinUpdate | live.PrivateUpdate) -> Cursor:

@@ -4,6 +4,7 @@ A route only raises `LedgerError`. The status follows from the error's entry in 
 Below /aas the same three stand in the `Result` that clients of that standard expect.
 """
 
+import logging
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -18,7 +19,7 @@ from starlette.routing import Match
 
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.portal import access_log
 from twinledger.portal.web.origins import is_for_api
 from twinledger.portal.web.settings import AAS_PREFIX, API_PREFIX
@@ -56,6 +57,8 @@ _BY_CODE: Final = {
 _CHALLENGE: Final = 'Basic realm="twinledger", charset="UTF-8"'
 _PROBLEMS_MAX: Final = 5
 _TEXT_MAX: Final = 2000
+
+_logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -121,6 +124,8 @@ def answer_errors(app: FastAPI) -> None:
 
 async def _refused(request: HTTPConnection, error: LedgerError) -> Response:
     access_log.note(request.scope, code=error.code)
+    if status_of(error) is HTTPStatus.INTERNAL_SERVER_ERROR:
+        _logger.error("a request for %s failed: %s", excerpt(request.scope["path"]), error.code)
     return error_response(error, request.scope["path"])
 
 

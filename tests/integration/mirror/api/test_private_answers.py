@@ -13,6 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.node.logs import JsonFormatter, hide_error_texts
 from twinledger.portal.aas.routes import router
 
 T0 = 20_089 * DAY_US
@@ -22,6 +23,10 @@ DAY = {"from": "2025-01-01", "to": "2025-01-02"}
 def record(rig: Rig, twin_id: str, *samples) -> None:
     rig.ledger.twins.record(twin_id, {"pulse": [*samples]})
     follow(rig)
+
+
+async def unavailable(*_):
+    raise LedgerError(Code.CONTENT_UNAVAILABLE)
 
 
 def follow(rig: Rig) -> None:
@@ -105,9 +110,6 @@ def test_a_stream_has_new_samples_and_a_correction_through_rest(rig: Rig):
 
 
 def test_a_stream_sends_a_segment_that_arrives_late(rig: Rig, monkeypatch):
-    async def unavailable(*_):
-        raise LedgerError(Code.CONTENT_UNAVAILABLE)
-
     with rig.stream("nurse", params={"twin": "bob", "private": "true"}) as stream:
         events = (each.data for each in stream if "private" in each.data)
         with monkeypatch.context() as patch:
@@ -117,6 +119,33 @@ def test_a_stream_sends_a_segment_that_arrives_late(rig: Rig, monkeypatch):
         (late,) = next(events)["private"]
     assert (gap["gaps"][0]["kind"], late["gaps"]) == ("missing", [])
     assert (late["values"], late["origin"]) == ([57.5], gap["origin"])
+
+
+def test_a_stream_says_when_it_gives_up_a_segment(rig: Rig, monkeypatch):
+    monkeypatch.setattr("twinledger.mirror.reading.series.live._AWAITED_MAX", 0)
+    monkeypatch.setattr(NodeCalls, "segment", unavailable)
+    with rig.stream("nurse", params={"twin": "bob", "private": "true"}) as stream:
+        record(rig, "bob", (T0 - 2, 56.5))
+        (gap,) = next(each.data["private"] for each in stream if "private" in each.data)
+        warning = next(stream).data
+    assert warning["code"] == "SERIES_HAS_GAPS"
+    assert warning["fields"] == {"cursor": str(gap["origin"]["height"] - 1)}
+
+
+@pytest.mark.parametrize(
+    ("name", "fault", "kind"),
+    [
+        ("RECENCY", "(number || 'x')::INT", "ConversionException"),
+        ("Logged.__new__", lambda *row: int(str(row)), "ValueError"),
+    ],
+)
+def test_a_fault_is_logged_without_values(rig: Rig, monkeypatch, caplog, name, fault, kind):
+    monkeypatch.setattr(f"twinledger.mirror.reading.sql.private.latest.{name}", fault)
+    monkeypatch.setattr(caplog.handler, "filters", [hide_error_texts])
+    assert rig.refusal("/twins/ann", "nurse") == (500, "INTERNAL")
+    log = "".join(map(JsonFormatter("").format, caplog.records))
+    assert [it in log for it in ("/twins/ann", kind, "_last_in", "72.5")] == [True] * 3 + [False]
+    caplog.clear()
 
 
 def test_a_lake_that_stands_still_holds_up_only_one_query(rig: Rig, monkeypatch):

@@ -62,11 +62,13 @@ class Awaited(NamedTuple):
         sent: The leaves and the corrections that it has sent of each.
         due: Those of which the lake has got more.
         version: The lake's version up to which `due` is complete.
+        given_up: The first of those for which the last batch had no room.
     """
 
     sent: Mapping[Cursor, set[Hashable]] = {}
     due: tuple[Cursor, ...] = ()
     version: int = 0
+    given_up: Cursor | None = None
 
 
 NOTHING_AWAITED: Final = Awaited()
@@ -107,7 +109,7 @@ def after(
     if not (series := [each for each in every if each.readable]):
         return [], end, NOTHING_AWAITED
     if view.lake.height < start.height:
-        return [], start, awaited
+        return [], start, awaited._replace(given_up=None)
     heights = view.lake.arrivals(awaited.version) if awaited.sent else set()
     due = sorted(it for it in awaited.sent if it.height in heights or it in awaited.due)
     batch = _Batch(view, series, awaited)
@@ -119,7 +121,7 @@ def after(
             if (height := (_last_whole(start) + end.height) // 2) == _last_whole(start):
                 raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
             end = Cursor(height, WHOLE_BLOCK)
-    return batch.updates(), end, Awaited(batch.awaited(), (*due[1:],), view.lake.version)
+    return batch.updates(), end, batch.awaited(due[1:])
 
 
 def _last_whole(cursor: Cursor) -> int:
@@ -196,14 +198,15 @@ class _Batch:
                 own.gaps.extend(it for it in doubted(number) if it.from_us // DAY_US in days)
         return [self._updates[key] for key in sorted(self._updates)]
 
-    def awaited(self) -> dict[Cursor, set[Hashable]]:
-        """Returns the parts that are sent of the newest transactions that still lack some."""
+    def awaited(self, due: Sequence[Cursor]) -> Awaited:
+        """Returns the newest transactions that still lack a part."""
         result, room = {}, ROWS_MAX
         for at in sorted(self._missing, reverse=True)[:_AWAITED_MAX]:
             sent = self._sent[at].union(self._earlier.get(at, ()))
             if (room := room - len(sent)) >= 0:
                 result[at] = sent
-        return result
+        given_up = min(self._missing - result.keys(), default=None)
+        return Awaited(result, (*due,), self._view.lake.version, given_up)
 
     def _add_correction(self, position: Hashable, it: changes.Correction) -> None:
         if self._is_new(it.origin, position):
