@@ -14,6 +14,7 @@ from fastapi import FastAPI
 from fastapi.responses import PlainTextResponse
 
 from twinledger.client.internal.connection import cancel_and_wait
+from twinledger.exchange.temporary import delete_abandoned
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.metrics import plain_http
@@ -103,6 +104,7 @@ async def run(
     if settings.public_url:
         settings.public_url.require_unlike(OWN_PATHS)
     import_deferred()
+    delete_abandoned()  # the uploads of a mirror that was killed
     stop = _stop_on_signals()
     async with AsyncExitStack() as stack:
         port = stack.enter_context(server.Port(settings))

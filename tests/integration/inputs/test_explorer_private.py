@@ -154,6 +154,16 @@ def test_an_erasure_ends_an_open_page_that_had_a_reading_and_its_dialog(rig: Rig
         page.wait_for(lambda _: "location.reload()" in page.scripts)
 
 
+def test_an_open_page_ends_when_its_readings_expire(rig: Rig, monkeypatch):
+    rig.write(op.create_twin("brief"), op.bind_series("brief", ["pulse"], NURSE, keep_days=4))
+    rig.ledger.twins.record("brief", {"pulse": [(T0, 72.5)]})
+    follow(rig)
+    with page_of(rig, "nurse", "/twins?q=brief") as page:
+        read(page, "72.5")
+        monkeypatch.setattr(rig.mirror, "now_us", lambda: T0 + 5 * DAY_US)
+        page.wait_for(lambda _: "location.reload()" in page.scripts)
+
+
 def test_a_missing_segment_casts_doubt_on_the_last_reading_and_names_its_author(rig: Rig):
     packed, _ = pack([Leaf(KeyParts(1, 0, 0).key, [T0 + 2], [99.0], [])])
     fields = packed._asdict() | {"as_of": rig.ledger.linearize()}

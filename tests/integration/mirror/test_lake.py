@@ -25,18 +25,23 @@ def record(layout, *series):
 
 
 @pytest.mark.parametrize("rebuilds", [False, pytest.param(True, marks=pytest.mark.slow)])
-def test_a_mirror_takes_in_seals_and_erases(tmp_path, rebuilds):
+def test_a_mirror_takes_in_seals_and_erases(tmp_path, rebuilds, monkeypatch):
     def holds(count):
         lake = json.loads(user.attempt("mirror", "status", "--json", *mirror.where).stdout)["lake"]
         return lake and (lake["samples"], lake["missing_segments"]) == (count, 0)
 
-    user = User()
+    user, upload = User(), tmp_path / "twinledger-import-of-a-killed-mirror"
+    upload.mkdir()
+    (upload / "lock").touch(0o600)
+    (upload / "lock").write_text("1")
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
     with (
         running_devnet(tmp_path / "net", protocol=3) as net,
         MirrorRun(net.layout, tmp_path / "mirror") as mirror,
     ):
         mirror.wait_for(submit(net.layout, op.create_twin("patient")).height)
         assert not (mirror.folder / "lake").exists()
+        assert not upload.exists()
         record(net.layout, "pulse", "weight")
         assert "are sealed" in user.type("mirror", "seal", *mirror.where)
         assert holds(2)

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from functools import partial
+from functools import cache, partial
 from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from fastapi import Request
@@ -16,6 +16,7 @@ from nicegui import ui
 from twinledger.client import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
@@ -27,6 +28,7 @@ from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.web.principals import identity_of, mirror_of, principal_of
 from twinledger.portal.web.public_url import prefixed
+from twinledger.twins.private.collections import find_collection, first_kept_day
 
 Arguments = ParamSpec("Arguments")
 Answer = TypeVar("Answer")
@@ -66,7 +68,7 @@ class Visit:
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
         self._live: list[Callable[[], Awaitable[object]]] = [self._look_for_loss]
-        self._private: dict[tuple[str, str], set[int]] = {}
+        self._private: dict[tuple[str, str], set[tuple[int, int]]] = {}
         self._seen = self._progress()
         self._rested_at = 0.0
         ui.timer(_TICK_S, self._tick, immediate=False)
@@ -188,7 +190,8 @@ class Visit:
     def _progress(self) -> tuple[object, ...]:
         progress = self.mirror.follower.progress
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
-        lake = self.mirror.follower.lake.head.version
+        # Private samples expire at midnight, without a block.
+        lake = self.mirror.follower.lake.head.version, self.mirror.now_us() // DAY_US
         return progress.height, progress.history_height, progress.phase, node, lake
 
     async def _tick(self) -> None:
@@ -205,12 +208,26 @@ class Visit:
 
 def _readable_bindings(
     view: View, series: Collection[tuple[str, str]]
-) -> dict[tuple[str, str], set[int]]:
+) -> dict[tuple[str, str], set[tuple[int, int]]]:
+    """Returns the position of each readable binding, with how many of its days have expired."""
+
+    @cache
+    def expired(collection: str) -> int:
+        if (record := find_collection(view.state, collection)) is None:
+            return 0
+        first = first_kept_day(record.keep_days, view.visibility.time_us)
+        return sum(day < first for day in record.days)
+
     twin_ids = defaultdict[str, list[str]](list)
     for twin_id, key in series:
         twin_ids[key].append(twin_id)
     private = (it for key, ids in twin_ids.items() for it in bindings.among(view, key, ids))
-    return {(each.twin_id, each.key): {*each.readable} for each in private}
+    return {
+        (each.twin_id, each.key): {
+            (it, expired(each.bindings[it].collection)) for it in each.readable
+        }
+        for each in private
+    }
 
 
 class Region(Generic[Answer]):

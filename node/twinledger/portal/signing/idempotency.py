@@ -1,8 +1,8 @@
 """Stores the transaction of a request with an idempotency key, before it is sent.
 
 The file lies beside the mirror's database, so a rebuild keeps it. It holds neither the key nor the
-request, only hashes, and that of the request is keyed: an erased private value cannot be guessed
-from it.
+request, only hashes, and that of the request is keyed. A key may be easy to guess, so that hash
+goes when the request's private samples are erased.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import SignedTransaction
 from twinledger.client.internal.writing import Ending
@@ -29,6 +29,9 @@ KEPT_S: Final = 7 * 86_400
 BYTES_MAX: Final = 4 << 30
 _PAGE_BYTES: Final = 4096
 _FORGOTTEN_AT_ONCE: Final = 10_000
+_LISTED_AT_ONCE: Final = 1_000
+_SEGMENTS_BYTES_MAX: Final = 16 << 10
+"""No request for private samples has a longer transaction."""
 _SCHEMA: Final = f"""
 BEGIN;
 CREATE TABLE requests (
@@ -45,6 +48,7 @@ PRAGMA user_version = {FORMAT};
 COMMIT;
 """
 _REMOVE: Final = "DELETE FROM requests WHERE key = ?"
+_BLANK: Final = "UPDATE requests SET fingerprint = x'' WHERE rowid = ? AND signed = ?"
 _Statement: TypeAlias = tuple[str, Sequence[object]]
 
 
@@ -93,16 +97,14 @@ class Store:
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="idempotency")
         self._waiting: list[tuple[_Statement, asyncio.Future[None]]] = []
         self._flushing: asyncio.Task[None] | None = None
+        self._listed = 0
 
     def find(self, name: bytes) -> Stored | Unchanged | None:
         """Returns the request that is stored under a name. Raises IDEMPOTENCY_UNAVAILABLE."""
         query = (
             "SELECT fingerprint, unchanged_version, height, transaction_id, signed, expires_at_us"
         )
-        try:
-            rows = self._reading.execute(f"{query} FROM requests WHERE key = ?", (name,)).fetchall()
-        except sqlite3.Error as error:
-            raise _unavailable(error) from error
+        rows = self._rows(f"{query} FROM requests WHERE key = ?", name)
         for fingerprint, version, height, *signed in rows:
             if version is not None:
                 return Unchanged(fingerprint, version)
@@ -135,6 +137,18 @@ class Store:
         )
         await self._write((statement, (self._clock_s() - KEPT_S, _FORGOTTEN_AT_ONCE)))
 
+    def next_transactions(self) -> list[tuple[int, bytes]]:
+        """Returns some short transactions with their rows. Repeated calls go round the file."""
+        query = """SELECT rowid, CASE WHEN length(fingerprint) AND length(signed) <= ?
+            THEN signed END FROM requests WHERE rowid > ? ORDER BY rowid LIMIT ?"""
+        rows = self._rows(query, _SEGMENTS_BYTES_MAX, self._listed, _LISTED_AT_ONCE)
+        self._listed = rows[-1][0] if len(rows) == _LISTED_AT_ONCE else 0
+        return [each for each in rows if each[1]]
+
+    async def destroy_fingerprints(self, transactions: Sequence[tuple[int, bytes]]) -> None:
+        """Overwrites those of some `next_transactions`. Their keys then match no request."""
+        await asyncio.gather(*(self._write((_BLANK, each)) for each in transactions))
+
     async def close(self) -> None:
         """Finishes the writes that have begun, and closes the file."""
         if self._flushing:
@@ -142,6 +156,12 @@ class Store:
         self._thread.shutdown()
         self._reading.close()
         self._writing.close()
+
+    def _rows(self, query: str, *parameters: object) -> list[Any]:
+        try:
+            return self._reading.execute(query, parameters).fetchall()
+        except sqlite3.Error as error:
+            raise _unavailable(error) from error
 
     async def _write(self, statement: _Statement) -> None:
         done = asyncio.get_running_loop().create_future()
@@ -168,7 +188,7 @@ class Store:
             with self._writing:
                 for statement in statements:
                     self._writing.execute(*statement)
-            if any(text == _REMOVE for text, _ in statements):
+            if any(text in (_REMOVE, _BLANK) for text, _ in statements):
                 self._writing.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
         except sqlite3.Error as error:
             return error

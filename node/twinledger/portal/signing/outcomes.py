@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from twinledger.client import Expired, Ledger, Operation, Rejected, TransactionReceipt
@@ -15,6 +16,10 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.signing.idempotency import Stored
+from twinledger.twins.private.bindings import find_binding
+from twinledger.twins.private.collections import first_kept_day
+from twinledger.twins.private.keys import key_range
+from twinledger.v1 import transaction_pb2
 
 _BLOCK_S: Final = 10.0
 
@@ -74,3 +79,18 @@ def _in_blocks(view: View, stored: Stored) -> TransactionReceipt | None:
     if has_expired and view.history_from <= stored.height + 1:
         raise Expired(f"transaction {stored.transaction.id.hex()}")
     return None
+
+
+def is_erased(view: View, signed: bytes) -> bool:
+    """Returns whether a request's transaction has private samples that are erased or expired."""
+    if not view.has_private_series:
+        return False
+    body = transaction_pb2.SignedTransaction.FromString(signed).body
+    operations = transaction_pb2.TransactionBody.FromString(body).operations
+    for segment in (it.commit_segment for it in operations if it.HasField("commit_segment")):
+        key = key_range(segment.root)[1]  # it has one series of one owner
+        if named := view.once((is_erased, key), partial(find_binding, view.state, key)):
+            first_day = first_kept_day(named[2].keep_days, view.visibility.time_us)
+            if named[2].erased or segment.day < first_day:
+                return True
+    return False

@@ -7,7 +7,7 @@ each request that client gets a sender of its own, which checks, logs and stores
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -44,7 +44,7 @@ from twinledger.portal.signing.drafts import Draft, deciding
 from twinledger.portal.signing.idempotency import Idempotency, RequestJournal, Store, Unchanged
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.lookups import Lookups
-from twinledger.portal.signing.outcomes import outcome_of, wait_for_block
+from twinledger.portal.signing.outcomes import is_erased, outcome_of, wait_for_block
 
 FOLLOWING_S: Final = 5.0
 """How long `followed` waits for the mirror to store a receipt's block."""
@@ -257,10 +257,22 @@ class Signer:
             await self._clients.close_idle()
             try:
                 await self._store.forget_old()
+                await self.forget_erased()
             except LedgerError as error:
                 if not has_warned:
                     _logger.warning("cannot forget old requests: %s", error.summary)
                 has_warned = True
+
+    async def forget_erased(self) -> None:
+        """Destroys the hashes of some requests whose private samples are erased or have expired."""
+        mirror, erased = self._mirror, []
+        if stored := self._store.next_transactions():
+            with suppress(LedgerError):  # their turn comes again
+                erased = await mirror.ask(
+                    mirror.follower.identity,
+                    lambda view: [it for it in stored if is_erased(view, it[1])],
+                )
+        await self._store.destroy_fingerprints(erased)
 
     async def close(self) -> None:
         """Closes the clients and the stored requests."""

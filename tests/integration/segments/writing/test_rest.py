@@ -8,16 +8,22 @@ import pytest
 from tests.integration.segments.writing.looking import refused, values
 from tests.support.mirror.rig import rig_in
 from tests.support.mirror.writing import Application
-from twinledger.client import Code, WritePlan
+from twinledger.client import Code, WritePlan, operations
 from twinledger.client.internal.writing import Privacy
 from twinledger.portal.signing import signer
 from twinledger.portal.signing.actions import twins
 from twinledger.portal.signing.drafts import Draft
+from twinledger.portal.signing.idempotency import Idempotency
 
 TWO_DAYS = [{"time": f"2025-01-0{day}T08:00Z", "value": 61.25 + day} for day in (1, 2)]
 
 
-def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
+def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path, monkeypatch):
+    signers = []
+    monkeypatch.setattr(
+        "tests.support.mirror.rig.Signer",
+        lambda *it: signers.append(signer.Signer(*it)) or signers[0],
+    )
     with rig_in(tmp_path, str(tmp_path / "mirror.sqlite"), signs=True) as rig:
         rig.upgrade(3)
         erp = Application(rig, "erp")
@@ -43,6 +49,19 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path):
         for query in ("", "?ask=please&approvers=member:utility", "?dry_run=true"):
             assert erp.refusal(f"{line}s{query}", {"value": 1})[1] == "BAD_REQUEST"
         assert erp.write(f"{line}s?public=true", {"value": 1})["version"]
+
+        name = Idempotency("k", b"").name("utility/erp")
+        fingerprint = signers[0]._store.find(name).fingerprint
+
+        def has_fingerprint():
+            rig.run(signers[0].forget_erased())
+            return any(fingerprint in it.read_bytes() for it in tmp_path.glob("idempotency*"))
+
+        assert has_fingerprint()
+        rig.write(operations.erase_series(twin_id, ["pulse"]))
+        assert not has_fingerprint()
+        again = erp.refusal(f"{line}?readers=all&keep=99y", TWO_DAYS, Idempotency_Key="k")
+        assert again[1] == "IDEMPOTENCY_KEY_REUSED"
 
 
 @pytest.mark.filterwarnings("ignore:Private, for")
