@@ -150,6 +150,16 @@ def test_no_block_is_pruned_while_its_entries_cannot_be_stored(ward):
     until(lambda: node.upkeep.oldest_needed() > height, "pruning may go on")
 
 
+def test_a_seal_that_is_slow_to_erase_from_travels_in_short_chunks(ward, monkeypatch):
+    monkeypatch.setattr("twinledger.node.segments.copies._GATHERING_S", 0)
+    ward.write(10)
+    unshare(ward)
+    ward.seal(30, copies=1)
+    ward.until_it_has("insurer", [10, 12, 30, 32])
+    (seal,) = [each for each in ward.copies("clinic") if each.label.id.is_seal]
+    assert len([*ward.node("clinic").exchange.copies.chunks_for(seal, "insurer")]) == 2
+
+
 def test_a_lost_binding_leaves_committed_and_staged_files_and_is_not_sent_again(ward):
     ward.write(10)
     ward.stage(*ward.segment(20))

@@ -6,11 +6,13 @@ only for a loss in its range that is newer than itself; for older ones its keys 
 it arrives. All of this blocks.
 """
 
+import time
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Final
 
 from twinledger.ledger.content.header import CHUNK_BYTES, in_chunks
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -19,6 +21,8 @@ from twinledger.node.segments.held import HeldSegments, holders
 from twinledger.node.segments.losses import Lost
 from twinledger.storage.content.segment_files import Copy, CopyLabel, DayId
 from twinledger.twins.private.keys import key_range, slot_of
+
+_GATHERING_S: Final = 5.0
 
 
 @dataclass(slots=True)
@@ -200,7 +204,8 @@ class Copies:
         day, root = label.id.day, label.id.root
         lost = self.lost(day, member)
         slots = lost.slots(root, label.clean if member == held.holdings.member else label.as_of)
-        for chunk in in_chunks(held.opened(copy).without(slots)) if slots else self._chunks(copy):
+        cut = _in_timely_chunks if label.id.is_seal else in_chunks
+        for chunk in cut(held.opened(copy).without(slots)) if slots else self._chunks(copy):
             if self.lost(day, member).slots(root, lost.height):
                 raise held.lacking("that file as it was a moment ago")
             yield chunk
@@ -209,6 +214,19 @@ class Copies:
     def _chunks(self, copy: Copy) -> Iterator[bytes]:
         for start in range(0, copy.label.size, CHUNK_BYTES):
             yield self.held.read(copy, start, CHUNK_BYTES)
+
+
+def _in_timely_chunks(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    """Ends a chunk early now and then. A MiB of erased pages takes longer than a holder waits."""
+
+    def for_a_while(first: bytes) -> Iterator[bytes]:
+        until_s = time.monotonic() + _GATHERING_S
+        yield first
+        while time.monotonic() < until_s and (piece := next(pieces, None)) is not None:
+            yield piece
+
+    for first in pieces:
+        yield from in_chunks(for_a_while(first))
 
 
 def _merged(new: CopyLabel, former: CopyLabel) -> CopyLabel:

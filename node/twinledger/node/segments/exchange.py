@@ -122,13 +122,14 @@ class Exchange:
             seal=file.is_seal,
             min_height=height,
         )
-        most = erased_limits(SEAL if file.is_seal else SEGMENT).file_bytes
+        room = erased_limits(SEAL if file.is_seal else SEGMENT).file_bytes
         stream = self.channels.stream(member, request, pb.FetchSegmentResponse)
         async with aclosing(stream) as parts:
             await anext(parts, None)
             async for part in parts:
-                if not part.chunk or draft.size % CHUNK_BYTES or draft.size > most:
+                if not part.chunk or room < 0 or (draft.size % CHUNK_BYTES and not file.is_seal):
                     raise LedgerError(Code.CONTENT_MISMATCH, f"{member} sent something else")
+                room -= max(len(part.chunk), CHUNK_BYTES)  # so that a trickle ends too
                 await holdings.run(party, draft.write, part.chunk)
         return await holdings.run(
             party, draft.finish, label._replace(height=label.height or height)
@@ -140,7 +141,7 @@ class Exchange:
         chunks, fresh_s = self.copies.chunks_for(copy, member), clock()
         while chunk := await holdings.run(party, lambda: next(chunks, b"")):
             yield chunk
-            if len(chunk) < CHUNK_BYTES:
+            if len(chunk) < CHUNK_BYTES and not copy.label.id.is_seal:
                 return
             if member != holdings.member and clock() - fresh_s > FRESH_S:
                 await holdings.fresh()
