@@ -32,6 +32,7 @@ from twinledger.consensus import (
 from twinledger.consortium.configuration import agreed_nodes
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import Node
 from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
@@ -303,6 +304,7 @@ def _execute_committed(folder: DataFolder, stores: Stores, certified: int, known
     parent = Parent.of(chain.header(applied))
     for entry in log_entries(stores, applied, max(known, _committed(stores))):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
+        folder.note_protocol(execution.writes.get(PROTOCOL_KEY))
         chain.apply(execution, certified)  # the fork's proof needs the certified state
         parent = execution.as_parent()
     complete_book(stores.heads, chain, folder.chain_id, ())

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import NODE, Chain
+from scripts.benchmark.chain import ADMIN, NODE, TIME_US, Chain
+from scripts.benchmark.hostile.filling import ground_now
 from tests.support.ledger.refusals import refused
 from tests.support.storage.recoveries import (
     END,
@@ -22,15 +23,19 @@ from tests.support.storage.recoveries import (
 from tests.support.storage.snapshot_files import installed
 from tests.support.storage.snapshots import snapshot_of
 from tests.support.storage.writing import change_entry
+from twinledger.client import operations as op
 from twinledger.consensus import Configuration, EntryKind, Index, Verdict
 from twinledger.consortium.configuration import load_configuration
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.recovery.opening import configuration_of, load_recovery
 from twinledger.consortium.recovery.statement import (
     StatedHead,
 )
+from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code
 from twinledger.ledger.keys import SigningKey
+from twinledger.ledger.transaction import sign
 from twinledger.maintenance.recovery import (
     Survivor,
     begin_folder,
@@ -262,3 +267,15 @@ def test_a_snapshot_from_before_the_fork_counts_by_the_recovery(
         heads.certificate([], newest)
     heads.close()
     early.close()
+
+
+def test_a_fresh_folder_of_protocol_3_shuts_out_release_1_1_0(tmp_path: Path) -> None:
+    chain = Chain.create(tmp_path / "data")
+    vote = op.propose(ground_now(chain), ChangeProtocol(3, 2))
+    raw = sign(chain.genesis.chain_id, [ADMIN], [vote], TIME_US + 60_000_000, bytes(16))
+    chain.extend([(EntryKind.BLOCK, encode_body(TIME_US + 1, each)) for each in ([raw], [])])
+    chain.stores.heads.note_newest(certificate(chain, chain.height + 1))
+    chain.close()
+    with survivor(tmp_path / "data") as source:
+        begin_folder(tmp_path / "fresh", source.folder.genesis, FRESH, recovery_of(source), source)
+    assert b", protocol 3\n" in (tmp_path / "fresh/folder").read_bytes()
