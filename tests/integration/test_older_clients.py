@@ -157,3 +157,25 @@ def test_its_watch_gets_a_withheld_update_for_private_samples_of_its_twins(
         assert (notice.twin_id, notice.version, notice.withheld) == ("patient", 0, True)
     monkeypatch.undo()
     writer.submit(operations.bind_series("patient-2", ["x"], ["member:utility"]), certified=True)
+
+
+def test_it_cannot_erase_everything_while_a_private_series_would_stay(
+    with_private_series: TestLedger, monkeypatch
+):
+    net, owner, ours = with_private_series, with_private_series.client(), ["member:utility"]
+    owner.submit(
+        operations.create_twin("bed"),
+        operations.bind_series("bed", ["pulse"], ours),
+        *(operations.put_content("bed", f"reported/{it}", bytes(32), ours) for it in "ab"),
+    )
+
+    def erase(**what: Any) -> None:
+        who = {"profile": net.profile_file(), "identity": net.identity()}
+        with monkeypatch.context() as patched, naming("2", patched, **who) as ledger:
+            ledger.content.erase("bed", **what)
+
+    erase(name="a")
+    with pytest.raises(LedgerError, match=r"private series pulse.*upgrade this client"):
+        erase(everything=True)
+    owner.submit(operations.erase_series("bed", ["pulse"]))
+    erase(everything=True)

@@ -9,7 +9,7 @@ receipt, and for a pending one the caller joins those who wait for it.
 
 import asyncio
 from collections import OrderedDict, deque
-from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -48,8 +48,8 @@ _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
 
 Locations = dict[TransactionId, Location]
-Veto = Callable[[Transaction], LedgerError | None]
-"""Returns a refusal that depends on who submits a transaction."""
+Veto = Callable[[Sequence[Transaction]], Awaitable[Refusals]]
+"""Returns the refusals that depend on who submits some transactions."""
 
 
 class Locating:
@@ -261,8 +261,7 @@ class Submission:
         statuses, screened_at = list[_Submitted](), self.screening.progress
         exposing = await self.screening.refusals(_new(prepared, locations), caller.party)
         if veto is not None:
-            new = map(_parsed, _new(prepared, locations))
-            exposing = {it.id: refusal for it in new if (refusal := veto(it))} | exposing
+            exposing = await veto([*map(_parsed, _new(prepared, locations))]) | exposing
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):

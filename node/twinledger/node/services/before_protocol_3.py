@@ -32,7 +32,9 @@ from twinledger.proofs.visibility import ProofVisibility
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins import tallies
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
+from twinledger.twins.content.records import Content, content_key, split_content_key
 from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.twins.private import bindings
 from twinledger.twins.private.keys import key_range, split_key
 from twinledger.twins.series.corrections import CORRECTIONS
@@ -101,6 +103,38 @@ def refuse_first_edition(transaction: Transaction) -> LedgerError | None:
                 ' The node is fine: add the line "edition 2", or try again after any other write',
             )
     return None
+
+
+def erased_paths(transaction: Transaction) -> dict[TwinId, set[str]]:
+    """Returns the private properties and files that a transaction erases, or asks to erase."""
+    paths = dict[TwinId, set[str]]()
+    for _, each in with_asked(transaction.operations):
+        if each.kind is KINDS["erase_content"]:
+            paths.setdefault(each.value.twin_id, set()).add(each.value.path)
+    return paths
+
+
+def check_erasure(visibility: Visibility[ChainReader], erased: dict[TwinId, set[str]]) -> None:
+    """Refuses to erase the last content that the caller sees of a twin, while a series remains.
+
+    That is how an older client erases everything, and it would report success.
+    """
+    state, member = visibility.state, visibility.reader.member
+    for twin_id, paths in erased.items():
+        remaining = (
+            each.name
+            for each in bindings.private_series_of(state, twin_id)
+            if any(not it.erased and (not it.sold or it.owner == member) for it in each.bindings)
+            and visibility.reads_series(twin_id, each.name)
+        )
+        if (series := next(remaining, "")) and _readable_content(visibility, twin_id) <= paths:
+            raise _series_refusal(f"erasing all of {twin_id} includes the private series {series}")
+
+
+def _readable_content(visibility: Visibility[ChainReader], twin_id: TwinId) -> set[str]:
+    records = visibility.state.scan(content_key(twin_id, ""))
+    contents = (Content.decode(*split_content_key(key), raw) for key, raw in records)
+    return {it.path for it in contents if not it.erased and visibility.reads(twin_id, it.path)}
 
 
 def hide_series(twin: Twin) -> None:

@@ -1,13 +1,14 @@
 """LedgerService: submitting, transaction status, blocks and the head."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar, Final
 
 from twinledger.consortium.convictions import convictions
 from twinledger.consortium.governance.protocol import load_protocol
+from twinledger.execution.transaction import Transaction
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.evidence import Evidence, decode_evidence
@@ -21,6 +22,7 @@ from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
+from twinledger.node.ordering.screening import Refusals
 from twinledger.node.ordering.submission import (
     Outcome,
     Settled,
@@ -99,14 +101,31 @@ class LedgerService:
     def _outcomes(self, caller: Caller) -> Outcomes:
         """Returns a collector of outcomes. It reads stored ones in the caller's turn."""
         run, sender = self.readers.run, caller.sender
-        misreads_rules = caller.lacks_protocol_3 and not caller.is_outdated
-        misreads_rules = misreads_rules and not load_protocol(self.chain.newest).reads_as_2
         return Outcomes(
             self.submission,
             lambda locations: run(sender, settled, self.chain, locations),
             Account(sender.party, sender.caller),
-            before_protocol_3.refuse_first_edition if misreads_rules else None,
+            partial(self._misunderstood, caller) if caller.lacks_protocol_3 else None,
         )
+
+    async def _misunderstood(self, caller: Caller, batch: Sequence[Transaction]) -> Refusals:
+        """Refuses the transactions that would not do what the user of an older client means."""
+        refusals = Refusals()
+        if not (caller.is_outdated or load_protocol(self.chain.newest).reads_as_2):
+            refuse = before_protocol_3.refuse_first_edition
+            refusals = {each.id: refusal for each in batch if (refusal := refuse(each))}
+
+        def check(erased: dict[names.TwinId, set[str]]) -> None:
+            with self.chain.snapshot() as state:
+                before_protocol_3.check_erasure(visibility_of(caller, state), erased)
+
+        for each in batch:
+            try:
+                if erased := before_protocol_3.erased_paths(each):
+                    await self.readers.run(caller.sender, check, erased)
+            except LedgerError as error:
+                refusals[each.id] = error.with_traceback(None)
+        return refusals
 
     async def _read_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], outcomes: Outcomes, caller: Caller
