@@ -44,7 +44,7 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation, is_little
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.replica import Replica
-from twinledger.node.ordering.series_screening import SeriesScreen, exposed_in
+from twinledger.node.ordering.series_screening import SeriesScreen
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
@@ -152,14 +152,19 @@ class Screening:
         suspects = doubtful + (await self._suspects(unknown, puts, party) if unknown else [])
         if not suspects:
             return {}
+        behind = self._series.behind_creations(it.transaction for it in prepared if it.transaction)
         try:
             await self._catch_up(with_proposed=bool(doubtful))
             async with self._threads.turn(party):
-                return await asyncio.to_thread(self._judge, suspects, self.replica.clock.now_us())
+                judged = await asyncio.to_thread(self._judge, suspects, self.replica.clock.now_us())
         except LedgerError as error:
             if error.code not in _FOR_NOW:
                 raise
             return {_transaction(each).id: error.with_traceback(None) for each in suspects}
+        early = [
+            each for each in behind & judged.keys() if judged[each].code is Code.TWIN_NOT_FOUND
+        ]
+        return judged | {each: _too_early() for each in early}
 
     def _by_doubt(self, prepared: Sequence[Prepared]) -> tuple[list[Prepared], list[Prepared]]:
         """Returns those for whose twins a series may be turning private, and the others."""
@@ -176,8 +181,7 @@ class Screening:
         """Adds a transaction that has passed all other checks, or raises POOL_FULL for now."""
         series, it = self._series, transaction
         if series.is_on and series.follows_own_change(it):
-            detail = "its samples must wait for an earlier transaction that may make them private"
-            raise LedgerError(Code.POOL_FULL, detail, _RETRY_AFTER_US)
+            raise _too_early()
         self.pool.add(it.id, it.raw, it.expires_at_us, it.work, account, reserved)
         if series.is_on:
             series.pooled(it)
@@ -355,14 +359,19 @@ class Screening:
                 judge.execute(prepared)
                 if not Receipt.decode(judge.receipts[0]).committed:
                     refusals[transaction.id] = _refusal(judge.refusals[0])
-                elif self._series.is_on and (exposed := exposed_in(state, transaction)):
-                    refusals[transaction.id] = exposed.refusal()
+                elif self._series.is_on and (exposed := self._series.refusal(state, transaction)):
+                    refusals[transaction.id] = exposed
                 elif not transaction.salt.startswith(PUBLIC_SALT) and (
                     value := undeclared_value(state, transaction.operations)
                 ):
                     reason = value.operation, undeclared_detail(value)
                     refusals[transaction.id] = kept_out(Code.PROPERTY_IS_PRIVATE, *reason)
         return refusals
+
+
+def _too_early() -> LedgerError:
+    detail = "its samples must wait for an earlier transaction that may make them private"
+    return LedgerError(Code.POOL_FULL, detail, _RETRY_AFTER_US)
 
 
 def _refusal(rejection: Refusal) -> LedgerError:

@@ -5,7 +5,7 @@ bytes of a block do not show that. But a leader has admitted all that it has not
 node notes the pending transactions that may have such an effect, and doubts their twins' samples.
 """
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -13,6 +13,7 @@ from twinledger.consortium.governance.protocol import PROTOCOL_KEY, load_protoco
 from twinledger.execution.results import Execution
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.ledger.state import CountedState
 from twinledger.ledger.transaction import TransactionId
@@ -20,15 +21,10 @@ from twinledger.node.ordering.deferring import ANY_TWIN, Deferring
 from twinledger.node.ordering.pool import Pool
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
-from twinledger.twins.operations.exposure import CARRIERS, PUBLIC_SALT, SAMPLE_CARRIERS
-from twinledger.twins.operations.series_exposure import (
-    Exposed,
-    exposed_value,
-    has_default,
-    with_asked,
-)
+from twinledger.twins.operations.exposure import CARRIERS, PUBLIC_SALT, SAMPLE_CARRIERS, kept_out
+from twinledger.twins.operations.series_exposure import exposed_value, has_default, with_asked
 from twinledger.twins.private.bindings import PRIVATE_TWINS
-from twinledger.twins.private.defaults import PRIVATE_MODELS, private_models_key
+from twinledger.twins.private.defaults import PRIVATE_MODELS
 from twinledger.twins.reading import find_twin
 from twinledger.v1.operation_pb2 import Approve, CreateTwin, MigrateTwin, TransferTwin
 from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel
@@ -42,7 +38,7 @@ _CARRIERS: Final = CARRIERS | SAMPLE_CARRIERS
 
 @dataclass(slots=True)
 class SeriesScreen:
-    """Used by the event loop only, except for `is_suspect`.
+    """Used by the event loop only, except for `is_suspect` and `refusal`.
 
     Attributes:
         is_on: Whether the members have voted for protocol 3.
@@ -58,8 +54,6 @@ class SeriesScreen:
     """Twins that exist, and have neither a private series nor a default."""
     _turning: dict[TwinId, dict[TransactionId, str]] = field(default_factory=dict)
     """The pending transactions that may make a twin's series private, with their first authors."""
-    _absent_until_us: int = 0
-    """When the last transaction expires that had samples of a twin which did not exist."""
 
     def __post_init__(self) -> None:
         if self.chain.applied_height is not None:
@@ -82,9 +76,7 @@ class SeriesScreen:
         if not self._has_private:
             return not was_on
         keys = [key for key in execution.writes if key.startswith((PRIVATE_MODELS, PRIVATE_TWINS))]
-        events = [b"TWIN_MIGRATED", b"TWIN_TRANSFERRED"]
-        if self._has_models and execution.header.time_us <= self._absent_until_us:
-            events.append(b"TWIN_CREATED")
+        events = b"TWIN_MIGRATED", b"TWIN_TRANSFERRED"
         moving = any(event in each for each in execution.receipts for event in events)
         if any(key.startswith(PRIVATE_MODELS) for key in keys):
             self._plain = set()
@@ -117,6 +109,19 @@ class SeriesScreen:
             for each, other in self._turning.get(twin_id, {}).items()
         )
 
+    def behind_creations(self, batch: Iterable[Transaction]) -> set[TransactionId]:
+        """Returns those with samples of a twin that a pending or an earlier one may create."""
+        behind, created = set[TransactionId](), set[TwinId]()
+        for each in batch if self._has_models else ():
+            is_behind = any(
+                twin_id in created or any(it in self.pool for it in self._turning.get(twin_id, ()))
+                for twin_id in _twins(each, SAMPLE_CARRIERS)
+            )
+            if is_behind and each.id not in self.pool:
+                behind.add(each.id)
+            created |= _twins(each, {CreateTwin})
+        return behind
+
     def is_doubtful(self, transaction: Transaction, logged: bytes | None) -> bool:
         """Returns whether a block that is not executed yet may make one of its twins private."""
         if not self._turning and logged == b"":
@@ -144,37 +149,39 @@ class SeriesScreen:
         return True
 
     def is_suspect(self, state: CountedState, transaction: Transaction, plain: set[TwinId]) -> bool:
-        """Reads the disk, in any thread. `plain` gains the twins that are to be remembered.
-
-        A member with private models may mean one of them with a twin that does not exist.
-        """
+        """Reads the disk, in any thread. `plain` gains the twins that are to be remembered."""
         if not self.is_on:
             return False
-        unknown = _twins(transaction, SAMPLE_CARRIERS) - _twins(transaction, {CreateTwin})
-        for twin_id in _twins(transaction, _CARRIERS):
-            if twin_id in plain or find_twin(state, twin_id) is not None:
-                unknown.discard(twin_id)
-                if not (tallies.private_count(state, twin_id) or has_default(state, twin_id)):
-                    plain.add(twin_id)
+        for twin_id in _twins(transaction, _CARRIERS) - plain:
+            if find_twin(state, twin_id) is not None and not (
+                tallies.private_count(state, twin_id) or has_default(state, twin_id)
+            ):
+                plain.add(twin_id)
+        return self.refusal(state, transaction, plain) is not None
+
+    def refusal(
+        self, state: CountedState, transaction: Transaction, existing: Container[TwinId] = ()
+    ) -> LedgerError | None:
+        """Returns the refusal of a value that may be meant for a private series, in any thread.
+
+        A twin that does not exist may be about to be created in any member's private model.
+        """
+        created = _twins(transaction, {CreateTwin})
+        for index, each in with_asked(transaction.operations) if self._has_models else ():
+            if each.kind.message in SAMPLE_CARRIERS:
+                twin_id = each.value.twin_id
+                if not (twin_id in existing or twin_id in created or find_twin(state, twin_id)):
+                    return kept_out(Code.TWIN_NOT_FOUND, index)
         member = member_of(transaction.authors[0].identity)
-        if unknown:
-            self._absent_until_us = max(self._absent_until_us, transaction.expires_at_us)
-        if unknown and state.tally(private_models_key(member)):
-            return True
-        return exposed_in(state, transaction) is not None
+        is_public = transaction.salt.startswith(PUBLIC_SALT)
+        exposed = exposed_value(state, transaction.operations, member, is_public=is_public)
+        return exposed.refusal() if exposed else None
 
     def remember(self, plain: set[TwinId]) -> None:
         """Takes what `is_suspect` has learnt since the last block that made anything private."""
         if len(self._plain) + len(plain) > _PLAIN_MAX:
             self._plain = set()
         self._plain |= plain
-
-
-def exposed_in(state: CountedState, transaction: Transaction) -> Exposed | None:
-    """Returns the first value of a transaction that is meant for a private series."""
-    member = member_of(transaction.authors[0].identity)
-    is_public = transaction.salt.startswith(PUBLIC_SALT)
-    return exposed_value(state, transaction.operations, member, is_public=is_public)
 
 
 def _twins(transaction: Transaction, messages: Container[type]) -> set[TwinId]:

@@ -322,12 +322,3 @@ async def test_a_sample_that_waits_since_before_the_vote_is_held_back_too(tmp_pa
         assert await status_of(here, BIND) == Waiting()
         sample, bind = here.node.pool.unhanded()
         assert block_of(here, [bind, sample], 1, 1) == [bind]
-
-
-@looped
-async def test_the_pool_is_screened_again_once_the_twin_of_a_sample_exists(tmp_path: Path) -> None:
-    async with under_protocol_3(tmp_path) as here:
-        await status_of(here, op.record("b", {"x": [HOUR]}))
-        before = here.submission.screening.progress
-        await execute(here, op.create_twin("b", model=NEW_MODEL))
-        assert here.submission.screening.progress != before
