@@ -15,7 +15,7 @@ from tests.integration.segments.writing.looking import (
     refused,
     values,
 )
-from twinledger.client import Code, LedgerError
+from twinledger.client import Code, Effect, LedgerError, Permission
 from twinledger.client import operations as op
 from twinledger.client.internal.writing import Privacy
 from twinledger.client.private_series.transport import SegmentTransport
@@ -160,3 +160,19 @@ def test_a_transaction_that_the_nodes_forgot_counts_once(
     monkeypatch.setattr(Sender, "submit", forgetful)
     status, _ = deliver(Reading(twin, "pulse", site.now, 1), readers=INSURER)
     assert (status.recorded, values(clinic, twin)) == (1, [1])
+
+
+def test_a_reading_stays_aside_in_an_outbox_that_may_not_learn_of_its_erasure(
+    site, clinic, twin, path, deliver
+):
+    clinic.access.revoke(twin, f"identity:{GATEWAY}", [*Permission])
+    queue(clinic, path, Reading(twin, "word", site.now, SECRET), None)
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    height = clinic.submit(op.erase_series(twin, ["word"])).height
+    status, stored = deliver()
+    assert [each.code for each in status.problems] == [Code.ACCESS_DENIED]
+    assert (status.rejected, SECRET.encode() in stored, clinic.linearize()) == (1, True, height)
+    reopen = op.bind_series(twin, ["word"], BOTH, reopens=True)
+    clinic.submit(op.delete_rule(twin, f"identity:{GATEWAY}", effect=Effect.REVOKE), reopen)
+    status, stored = deliver(Reading(twin, "word", site.now, "new"))
+    assert (status.discarded, SECRET.encode() in stored) == (1, False)

@@ -1,6 +1,7 @@
 """Who may bind, unshare and erase private series, and commit and seal their segments."""
 
 from dataclasses import replace
+from itertools import count, islice
 
 import pytest
 
@@ -156,3 +157,29 @@ def test_a_transfer_leaves_the_buyer_room_that_the_seller_cannot_take_or_is_reje
     assert outcomes == ["COMMITTED"] * 56 + ["TOO_MANY_SERIES"]
     assert chain.outcome(op.transfer_twin("pump", "utility"), by=BOTH) == "TOO_MANY_SERIES"
     assert "too little room" in detail(chain)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("beyond", "outcome"), [(0, "COMMITTED"), (1, "TOO_MANY_SERIES")])
+def test_a_twin_of_exactly_2_mib_can_still_be_transferred(beyond, outcome):
+    chain, names = after(chain=Both()), map("s{}".format, count())
+
+    def add(owner, letters, series=1):
+        """Binds series whose readers' names have so many more letters; returns the growth."""
+        before = tallies.private_bytes(chain.state, "pump")
+        more = [f"identity:utility/r{at:02}{'x' * ((letters + at) // 30)}" for at in range(30)]
+        new = op.bind_series("pump", [*islice(names, series)], [US, THEM, *more])
+        assert chain.outcome(new, by=[owner]) == "COMMITTED", detail(chain)
+        return tallies.private_bytes(chain.state, "pump") - before
+
+    for owner, buyer in ((UTILITY, "maker"), (MAKER, "utility")):
+        for _ in range(8):
+            add(owner, 1_500, 45)
+        assert chain.outcome(op.transfer_twin("pump", buyer), by=BOTH) == "COMMITTED"
+    size, least = (2 << 20) + beyond, add(UTILITY, 300)
+    series, rest = divmod(size - tallies.private_bytes(chain.state, "pump"), least)
+    add(UTILITY, 300, series - 1)
+    add(UTILITY, 300 + rest)
+    assert tallies.private_bytes(chain.state, "pump") == size
+    assert chain.outcome(SELL, by=BOTH) == outcome
+    assert beyond or add(MAKER, 0)
