@@ -61,7 +61,7 @@ def deleted_on_termination() -> Iterator[None]:
         os._exit(128 + number)  # a container's first process survives that signal
 
     with ExitStack() as stack:
-        for number in (it for it in signal.Signals if it.name in ("SIGTERM", "SIGHUP")):
+        for number in platform.termination_signals():
             if signal.getsignal(number) is signal.SIG_DFL:
                 with suppress(ValueError):  # outside the main thread
                     stack.callback(signal.signal, number, signal.signal(number, end))

@@ -481,3 +481,10 @@ def prepare_streams() -> None:
             )
             setattr(sys, name, new)
             setattr(sys, f"__{name}__", new)
+
+
+def termination_signals() -> list[int]:
+    """Returns SIGTERM, and the signal of a closed terminal where there is one."""
+    import signal
+
+    return [each for each in signal.Signals if each.name in ("SIGTERM", "SIGHUP")]
