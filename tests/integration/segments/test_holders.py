@@ -23,6 +23,7 @@ from twinledger.proofs.erasures import decode_erasure, encode_erasure, verify_er
 from twinledger.segments.files import SegmentFile, pack
 from twinledger.segments.leaves import Omission
 from twinledger.testing import TestLedger
+from twinledger.twins.private.keys import split_key
 from twinledger.v1.content_pb2 import HolderStatement
 
 
@@ -373,11 +374,12 @@ def test_segments_stay_until_their_seal_is_certified(ward, monkeypatch):
     assert ward.values("clinic") == [50, 51, 52]
 
 
-def test_of_the_files_that_a_recovery_cut_off_only_a_seal_of_lost_segments_stays(ward):
+def test_of_the_files_that_a_recovery_cut_off_only_a_seal_of_lost_segments_stays(ward, monkeypatch):
     ward.write(10)
     ward.client.submit(ward.segment(20)[0])
     ward.review("clinic")
     store, [copy] = ward.node("clinic").held.store, ward.copies("clinic")
+    ward.slots += [split_key(ward.slots[2])._replace(series=each).key for each in (1, 2)]
     for first, is_seal, height in ((30, False, 10**9), (50, True, 1)):
         packed, raw = pack(ward.leaves(first))
         file = copy.label.id._replace(root=packed.root, file=packed.file, is_seal=is_seal)
@@ -385,6 +387,11 @@ def test_of_the_files_that_a_recovery_cut_off_only_a_seal_of_lost_segments_stays
             draft.write(raw)
             label = copy.label._replace(id=file, height=height, expires_at_us=0)
             replace(store, epoch=7).keep(draft.finish(label), lambda: True)
+    ward.review("clinic")
+    assert ward.values("clinic") == [10, 11, 12, 50, 51, 52, 53, 54]
+    recovery = SimpleNamespace(fork=SimpleNamespace(height=ward.client.linearize()))
+    ward.client.submit(operations.bind_series(ward.twins[2], ["reused"], ["member:clinic"]))
+    monkeypatch.setattr("twinledger.node.segments.copies.load_recovery", lambda *_: recovery)
     ward.review("clinic")
     assert ward.values("clinic") == [10, 11, 12, 50, 51, 52]
 

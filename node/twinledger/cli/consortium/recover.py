@@ -218,7 +218,8 @@ def apply(
     warning = (
         "The fresh node has no private values, files or series. If your member's old node has the "
         f"folders content and content-keys, move both into {state} before the first start. What no "
-        "member moves is lost (docs/operations/content.md)."
+        "member moves is lost (docs/operations/content.md). Afterwards, repeat every erasure "
+        "and unsharing that was in a lost block."
     )
     if wants_json():
         made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}

@@ -10,17 +10,20 @@ import time
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
+from twinledger.consortium.recovery.opening import load_recovery
 from twinledger.ledger.content.header import CHUNK_BYTES, in_chunks
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.state import StateView
 from twinledger.node.calls.readers import lift_limits
 from twinledger.node.segments.held import HeldSegments, holders
 from twinledger.node.segments.losses import Lost
 from twinledger.storage.content.segment_files import Copy, CopyLabel, DayId
-from twinledger.twins.private.keys import key_range, slot_of
+from twinledger.twins.private.bindings import find_binding
+from twinledger.twins.private.keys import MISSING_KEY, key_range, slot_of
 
 _GATHERING_S: Final = 5.0
 
@@ -30,6 +33,8 @@ class Copies:
     """The changes to this node's files. Thread-safe."""
 
     held: HeldSegments
+    _without_cut_off: set[bytes] = field(default_factory=set)
+    """The tags of the inherited seals that were searched since the start."""
 
     def lost(self, day: DayId, member: str = "") -> Lost:
         """Returns the newest losses of a member, or the own. Raises as `HeldSegments.require`."""
@@ -164,6 +169,25 @@ class Copies:
         if unchanged and [height, tags] != [lost.height, unchanged]:
             with suppress(LedgerError):  # it only spares the next start from opening them again
                 store.write_note(note, [lost.height, unchanged])
+
+    def erase_cut_off(self, state: StateView, seal: Copy) -> None:
+        """Erases the bindings that a recovery has cut off. No later erasure could name them."""
+        recovery = load_recovery(state, self.held.store.epoch)
+        if recovery is None or seal.tag in self._without_cut_off:
+            return
+
+        def is_cut_off(slot: int) -> bool:
+            named = find_binding(state, slot)  # its numbers may have been given out again
+            return named is None or named[2].begun > recovery.fork.height
+
+        with suppress_codes(Code.BAD_SEGMENT), ExitStack() as drafts:
+            file, slots = self.held.opened(seal, salvage=True), set[int]()
+            for number in range(len(file.rows)):
+                with suppress_codes(Code.BAD_SEGMENT):
+                    slots.update(map(slot_of, file.keys(number)))
+            if file.holds_any(cut_off := sorted(filter(is_cut_off, slots - {MISSING_KEY}))):
+                self._keep(self._written(drafts, seal.label, file.without(cut_off)), seal)
+        self._without_cut_off.add(seal.tag)
 
     def _erase(self, copy: Copy, lost: Lost, checked: int) -> bool:
         """Returns True if a copy has nothing that is lost; otherwise it tries to replace it."""

@@ -44,6 +44,7 @@ class Review:
 
     Attributes:
         lacking: The files to fetch, seals first.
+        inherited: The seals of an earlier epoch that stay only because files are lacking.
         covered: The number of segments in the newest seal that is here and may be used.
         obstacle: Why the day keeps its segments longer than it should.
         again_at_us: The times at which more may be due.
@@ -55,6 +56,7 @@ class Review:
     state: ChainReader
     day: DayId
     lacking: list[Source] = field(default_factory=list)
+    inherited: list[Copy] = field(default_factory=list)
     covered: int = 0
     obstacle: Obstacle | None = None
     again_at_us: list[int] = field(default_factory=list)
@@ -153,6 +155,7 @@ class Review:
             # A seal that has left the record may be all that remains of its segments.
             was_committed = label.is_inherited or (record.seals and not base)
             if label.id.is_seal and was_committed and self.lacking:
+                self.inherited += [copy] * label.is_inherited
                 continue
             if label.height > height and not (label.is_inherited and fresh_at_us):
                 self.again_at_us += [label.expires_at_us + BACKDATING_US] * label.is_inherited

@@ -361,6 +361,8 @@ class Upkeep:
             lift_limits()
             review = Review(self._held, state, day)
             review.run(fresh_at_us)
+            for seal in review.inherited:
+                self._exchange.copies.erase_cut_off(state, seal)
             return review
 
         now_us = await self._holdings.run(party, self._held.time_us)
