@@ -122,8 +122,10 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
 
 
 def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
-    site: Site, ledger: SyncLedger, twin: str
+    site: Site, ledger: SyncLedger
 ):
+    twin = "cot"
+
     def with_creation(model: str, value: str) -> list[op.Operation]:
         creation = op.create_twin(twin, model=model, set={"note": value})
         return [creation, op.record(twin, {"pulse": [(ledger.now_us, value)]})]
