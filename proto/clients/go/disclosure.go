@@ -51,6 +51,7 @@ type plainValues struct {
 	operations []int      // the operation of each
 	puts       []twinPath // the paths that the transaction itself makes private
 	deleted    []twinPath // these may turn private afterwards
+	asks       bool       // whether it puts operations up for approval
 }
 
 // A carrier is an operation with values of properties.
@@ -82,6 +83,7 @@ func plainValuesOf(operations []*pb.Operation, isPublic bool) (v plainValues) {
 			}
 		}
 		for _, asked := range operation.GetAskApproval().GetOperations() { // no erasure frees a path for these
+			v.asks = true
 			paths = append(paths, plainValuesOf([]*pb.Operation{asked}, isPublic).paths...)
 		}
 		for _, path := range paths {
@@ -141,7 +143,7 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	if unknown := l.public.unknown(t.values.paths); first < 0 && len(unknown) > 0 {
 		private, err := l.privateAmong(ctx, n, unknown)
 		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
-		if err == nil && first < 0 && len(t.targets) > 1 {
+		if err == nil && first < 0 && (len(t.targets) > 1 || t.values.asks) {
 			first, err = l.firstMadePrivate(ctx, cmp.Or(l.ownNode(), l.thirdNode(n), n), t)
 			advice = ", since its own transaction may make it private: send the samples separately"
 		}
@@ -179,10 +181,17 @@ func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) 
 	if err = cmp.Or(err, proto.Unmarshal(signed.Body, body)); err != nil {
 		return -1, err
 	}
-	var kept []int
-	first := -1
-	binds := slices.ContainsFunc(body.Operations, func(it *pb.Operation) bool { return it.GetBindSeries() != nil })
+	var all []*pb.Operation // with those of approvals
+	var positions, kept []int
 	for i, operation := range body.Operations {
+		for _, each := range append([]*pb.Operation{operation}, operation.GetAskApproval().GetOperations()...) {
+			all, positions = append(all, each), append(positions, i)
+		}
+	}
+	first := -1
+	binds := slices.ContainsFunc(all, func(it *pb.Operation) bool { return it.GetBindSeries() != nil })
+	for at, operation := range all {
+		i := positions[at]
 		switch kind := operation.Kind.(type) {
 		case *pb.Operation_BindSeries, *pb.Operation_SetPrivateModel, *pb.Operation_TransferTwin:
 		case *pb.Operation_CreateTwin:

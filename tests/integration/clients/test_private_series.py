@@ -107,7 +107,9 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
             with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
                 other.call("record", twin=name, samples=SAMPLES, public=public)
         secret = with_creation(at_once, twin, "a secret")
-        for operations in (secret, [*messages(op.create_twin(twin)), *secret]):
+        sample = op.record(at_once, {"pulse": [(time_us, "a secret")]})
+        asked = op.ask_approval([op.create_twin(at_once, model=twin), sample], READERS, "a bed")
+        for operations in (secret, [*messages(op.create_twin(twin)), *secret], messages(asked)):
             with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
                 other.call("submit", operations=operations)
         bound_late = with_creation(f"{twin}-open", "Open", "a secret")[1:]
@@ -135,8 +137,10 @@ def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
         ForeignNode(site) as proxy,
         connect_sync(profile=trusting(proxy), identity=site.admin, discover=False) as other,
     ):
-        with pytest.raises(Rejected, match="send the samples separately"):
-            other.submit(*with_creation(twin, "a secret"))
+        secret = with_creation(twin, "a secret")
+        for operations in (secret, [op.ask_approval(secret, READERS, "a bed")]):
+            with pytest.raises(Rejected, match="send the samples separately"):
+                other.submit(*operations)
         other.submit(*with_creation("Open", "no secret"))
     assert b"a secret" not in proxy.received
 

@@ -133,6 +133,7 @@ class PlainValues:
                 waiting = [PlainValues([each], is_public=is_public) for each in asked]
                 self.paths = {it: index for each in waiting for it in each.paths} | self.paths
                 self.series = {it: index for each in waiting for it in each.series} | self.series
+                self.rebinding += [it for each in waiting for it in each.rebinding]
             elif kind == "put_content":
                 puts.append((operation.put_content.twin_id, operation.put_content.path))
             elif kind == "erase_content":

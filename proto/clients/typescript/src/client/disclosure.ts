@@ -343,8 +343,11 @@ async function firstMadePrivate(
   limit: Limit,
 ): Promise<string | undefined> {
   const kept: Operation["kind"][] = [];
-  const binds = original.some(({ kind }) => kind.case === "bindSeries");
-  for (const { kind } of original) {
+  const all = original.flatMap((each) =>
+    each.kind.case === "askApproval" ? each.kind.value.operations : [each],
+  );
+  const binds = all.some(({ kind }) => kind.case === "bindSeries");
+  for (const { kind } of all) {
     if (kind.case === "record" ? kept.length || binds : REBINDING.has(kind.case)) kept.push(kind);
   }
   if (!kept.some((kind) => kind.case === "record")) return undefined;
