@@ -270,7 +270,7 @@ class FetchSegmentResponse(google.protobuf.message.Message):
 
     CHUNK_FIELD_NUMBER: builtins.int
     chunk: builtins.bytes
-    """Nothing in the first message; then the next 1 MiB, or the end."""
+    """Nothing in the first message; then the next 1 MiB, or the end. A seal may have shorter ones."""
     def __init__(
         self,
         *,
