@@ -10,6 +10,7 @@ import time
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from http.client import HTTPConnection
 
 import pytest
@@ -45,7 +46,7 @@ class Site:
         self.devnet, self.folder, self.stack = devnet, folder, stack
         self.layout, self.keys = devnet.layout, devnet.layout.path / "keys"
         self.profile, self.nodes, self.clients = profile_path(self.layout.path), {}, {}
-        self.samples = {twin: [] for twin in READERS}
+        self.samples, self.seals = {twin: [] for twin in READERS}, set()
 
     def start(self, member, folder, *options):
         self.nodes[member] = node = NodeProcess(folder)
@@ -88,14 +89,19 @@ class Site:
         mirror.start(self.layout)
         mirror.wait(300, caught_up=True)
         answer("mirror", "seal", "--devnet", self.layout.path, "--dir", mirror.folder)
-        for seal in [each.label.id for each in self.copies("plant") if each.label.id.is_seal]:
+        self.confirm_seals()
+        for member in MEMBERS:
+            until(lambda it=member: all(c.label.id.is_seal for c in self.copies(it)), "only seals")
+        mirror.find().end(0)
+
+    def confirm_seals(self):
+        seals = {each.label.id for each in self.copies("plant") if each.label.id.is_seal}
+        for seal in seals - self.seals:
+            self.seals.add(seal)
             confirm = operations.answer_seal(*seal.day, number=1, root=seal.root, confirms=True)
             for member in MEMBERS[1:]:
                 if seal.day.collection in self.store(member).collections():
                     self.client(member).submit(confirm)
-        for member in MEMBERS:
-            until(lambda it=member: all(c.label.id.is_seal for c in self.copies(it)), "only seals")
-        mirror.find().end(0)
 
     def store(self, member):
         return load(self.nodes[member].config).segment_store(self.layout.chain_id, member)
@@ -156,7 +162,8 @@ class Site:
         address, where = free_address(), self.as_admin(member)[:2]
         words = ["-m", "twinledger.cli", "mirror", "run", "--dir", folder, "--listen", address]
         pid = start_detached([*map(str, (*words, *where))], self.folder / f"{member}-mirror.log")
-        self.stack.callback(Process.of(pid).end, 0)
+        self.mirror = Process.of(pid)
+        self.stack.callback(self.mirror.end, 0)
 
         def values(twin):
             with suppress(OSError), closing(HTTPConnection(address, timeout=120)) as connection:
@@ -317,3 +324,32 @@ def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_he
     site.check_confirmed("later")
     for member in ("plant", "maker"):
         site.audit(member)
+
+
+def test_a_mirror_gives_the_nodes_a_day_whose_seal_and_erasure_a_recovery_has_lost(site):
+    folder, twins = MirrorProcess(site.layout.path).folder, ("kept", "later", "common", "alone")
+    erase(site, "common-erased")
+    site.prune("plant")
+    site.back_up()
+    site.seal()
+    shutil.rmtree(folder / "lake")
+    site.check_mirror("plant", folder, "erased", *twins)  # now from the seals
+    erase(site, "erased")
+    site.check_confirmed("erased")
+    site.mirror.end(0)
+    site.devnet.down()
+
+    recover_from(site, site.folder / "backup")
+
+    assert {it.kind for it in site.client("plant").twins.samples("kept", "state").gaps} == {
+        "missing"
+    }
+    site.record(UNSEALED, twins)  # so that no answer from the old chain passes
+    site.check_mirror("plant", folder, *twins)
+    erase(site, "erased")
+    site.check_confirmed("erased")
+    answer("mirror", "seal", "--dir", folder, *site.as_admin("plant"))
+    site.confirm_seals()
+    for member in ("plant", "maker"):
+        read = partial(site.client(member).twins.samples, "kept", "state")
+        until(lambda it=read: it().values == site.samples["kept"], f"the day at {member}")

@@ -20,6 +20,10 @@ FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"
 VERSION: Final = 1
 MISSING: Final = Code.CONTENT_UNAVAILABLE.value
+UNDONE: Final = "ERASURE_UNDONE"
+"""The code of an omission that stands for a slot's whole day, whose erasure a recovery has lost."""
+LOST_SEAL: Final = -1
+"""The `source_seal` of a day that no seal on the ledger is known to have, after a recovery."""
 SUMMARIZED: Final = 1 << 31
 """Set in the hours of an omission that stands for many, with samples that count between them."""
 OF_DAY: Final = "collection = ? AND day = ?"
@@ -96,7 +100,7 @@ class DayRow(NamedTuple):
         digest: The day's digest after those; empty if the day is to be taken again.
         sealed: How many segments the owner has sealed.
         dispute: A sentence on who disputes the newest seal, or nothing.
-        source_seal: The number of the last seal from which it took samples.
+        source_seal: The number of the last seal from which it took samples, or `LOST_SEAL`.
         is_foreign: Whether only other members vouched for that one.
         checked_root: The last seal that it has made, or has finished comparing.
     """

@@ -7,7 +7,7 @@ from typing import Final
 
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.lake.manifest import MISSING, DayId, Kind, Manifest
+from twinledger.mirror.lake.manifest import MISSING, UNDONE, DayId, Kind, Manifest
 from twinledger.proofs.wording.phrases import plural
 
 _LISTED_MAX: Final = 10
@@ -54,8 +54,8 @@ def read_report(manifest: Manifest, now_us: int) -> LakeReport:
         manifest.value("SELECT sum(rows) FROM files WHERE kind = ?", Kind.SAMPLES) or 0,
         manifest.value("SELECT sum(size) FROM files") or 0,
         count("segments WHERE version IS NULL"),
-        count(f"({omitted} WHERE code = ?)", MISSING),
-        count(f"({omitted} WHERE code != ?)", MISSING),
+        count(f"({omitted} WHERE code IN (?, ?))", MISSING, UNDONE),
+        count(f"({omitted} WHERE code NOT IN (?, ?))", MISSING, UNDONE),
         count("days WHERE sealed < segments AND day < ?", now_us // DAY_US),
         count("days WHERE dispute != ''"),
         count("hidden WHERE NOT is_gone"),
@@ -72,11 +72,13 @@ def warnings_of(manifest: Manifest) -> Iterator[str]:
     newest = f"ORDER BY day DESC LIMIT {_LISTED_MAX}"
     for collection, day, author, code, count in manifest.run(
         "SELECT collection, day, author, code, count(DISTINCT segment) FROM omissions "
-        f"GROUP BY 1, 2, 3, 4 {newest}"
+        f"WHERE code != '{UNDONE}' GROUP BY 1, 2, 3, 4 {newest}"
     ):
         fate = "have not arrived" if code == MISSING else f"were refused with {excerpt(code)}"
         where = day_text(DayId(collection, day))
         yield f"Samples in {plural(count, 'segment')} by {author} {fate}: {where}."
+    if manifest.value("SELECT 1 FROM omissions WHERE code = ? LIMIT 1", UNDONE):
+        yield "A recovery has undone an erasure, so its samples are missing. Have it repeated."
     for *at, dispute in manifest.run(
         f"SELECT collection, day, dispute FROM days WHERE dispute != '' {newest}"
     ):

@@ -31,7 +31,9 @@ from twinledger.mirror.lake.holding import is_on_chain, lost_slots
 from twinledger.mirror.lake.integrity import require_intact
 from twinledger.mirror.lake.manifest import (
     FOLDER_NAME,
+    MISSING,
     OF_DAY,
+    UNDONE,
     DayId,
     File,
     Head,
@@ -198,7 +200,7 @@ class Snapshot:
             f"SELECT * {near} ORDER BY day, segment", collection, *days
         ):
             refuse_when_late(self._connection)
-            day, it = row[1], Omission(*row[2:])._replace(hours=row[-1] & ALL_HOURS)
+            day, it = row[1], _omission(row[2:])
             is_near = _meets(wanted, it.first_key & ~PART_MASK, it.last_key)
             if is_near and it.hours & _hours(day, from_us, to_us):
                 result.append((day, it))
@@ -206,7 +208,7 @@ class Snapshot:
                     query = f"""SELECT day, max(segment), author, code, min(first_key),
                         max(last_key), {ALL_HOURS} {near} GROUP BY day, author, code"""
                     rest = self._manifest.run(query, collection, day, days[1])
-                    return result + [(each[0], Omission(*each[1:])) for each in rest]
+                    return result + [(each[0], _omission(each[1:])) for each in rest]
         return result
 
     def doubts(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> Iterator[Gap]:
@@ -371,6 +373,11 @@ class Lake:
     def close(self) -> None:
         """Frees DuckDB's memory."""
         self._engine.close()
+
+
+def _omission(row: Sequence[Any]) -> Omission:
+    it = Omission(*row)
+    return it._replace(hours=it.hours & ALL_HOURS, code=MISSING if it.code == UNDONE else it.code)
 
 
 def _ascending(slots: Slots) -> list[int] | None:

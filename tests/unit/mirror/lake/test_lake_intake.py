@@ -1,11 +1,9 @@
 """What a lake takes in, and what it gives up again."""
 
-import copy
 import random
 import subprocess
 import sys
 from concurrent.futures import Future
-from contextlib import contextmanager
 from hashlib import sha256
 from itertools import groupby
 
@@ -209,56 +207,6 @@ def test_an_expired_day_leaves_the_totals_of_many_days_too(site, reader):
     reader.catch_up()
     assert ".25" not in on_disk(reader)
     assert reader.confirmed[1] == reader.now_us()
-
-
-@contextmanager
-def lost_in_a_recovery(site):
-    mirrored, chain = site.mirrored, copy.copy(site.mirrored.chain)
-    for name, value in vars(chain).items():
-        if name != "genesis":
-            setattr(chain, name, copy.deepcopy(value) if name == "state" else copy.copy(value))
-    blocks, entries = list(mirrored.blocks), copy.deepcopy(site.entries)
-    yield
-    mirrored.writer.clear()
-    mirrored.writer.append(blocks)
-    mirrored.chain, site.entries = chain, entries
-
-
-@pytest.mark.parametrize("since", [[], [5.0]])
-def test_a_recovery_keeps_and_seals_segments_that_only_the_lake_has(site, owner, reader, since):
-    site.record({site.a: [(T, 1.0), (T, 2.0)]})
-    site.correct(site.a, SampleChange(T, 1.0, 1.5))
-    with lost_in_a_recovery(site):
-        site.record({site.a: [(T, 3.0)]})
-        site.correct(site.a, SampleChange(T, 2.0, 2.5))
-        owner.seal_now()
-    site.raw.clear()
-    for value in since:
-        site.record({site.a: [(T, value)]})
-    owner.catch_up()
-    with owner.snapshot() as lake:
-        assert lake.rows(f"SELECT sum FROM {lake.totals(None)}") == [(3.5 + sum(since),)]
-    owner.seal_now()
-    reader.catch_up()
-    reader.catch_up(DAY_US)
-    assert owner.values() == reader.values() == [1.5, 2.0, *since]
-
-
-@pytest.mark.parametrize("lost", ["a segment", "an erasure"])
-def test_a_recovery_leaves_nothing_of_the_lost_blocks(site, reader, lost):
-    site.record({site.a: [(T, 1.0)]})
-    with lost_in_a_recovery(site):
-        if lost == "a segment":
-            site.record({site.a: [(T, 2.0)]})
-        else:
-            site.run(op.erase_series("pump", ["a"]))
-        reader.catch_up()
-    site.record({site.a: [(T - DAY_US, 3.0)]})
-    with pytest.raises(LedgerError) as refusal:
-        reader.values()
-    assert refusal.value.code is Code.MIRROR_NOT_READY
-    reader.catch_up()
-    assert reader.values() == [3.0, 1.0]
 
 
 @pytest.mark.parametrize("finder", ["check", "erasure"])

@@ -15,7 +15,7 @@ from twinledger.mirror.lake.keeping import figures, rows
 from twinledger.mirror.lake.keeping.intake import CALLS_MAX, EVERYTHING, note_taken, retry_later
 from twinledger.mirror.lake.keeping.seal_files import SealCopy, by_segment, fetched, part_of
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
+from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, DayId, File, Kind
 from twinledger.segments.judge import Judge
 from twinledger.segments.leaves import Leaf, Omission, SealedCorrection, bad_segment
 from twinledger.twins.private.bindings import find_binding
@@ -99,8 +99,12 @@ class _Borrowing:
             figures.apply_corrections(work, at.day, files, self._corrections)
             note_taken(work, at, omissions)
             checked = seal.root if self._wants_all else b""
+            row = store.manifest.day(at)
             store.manifest.set_day(
-                at, source_seal=seal.number, is_foreign=self._is_foreign, checked_root=checked
+                at,
+                source_seal=LOST_SEAL if row.source_seal == LOST_SEAL else seal.number,
+                is_foreign=self._is_foreign or row.is_foreign,
+                checked_root=checked,
             )
             if self._is_foreign and self._absent:  # if that one comes, the day is taken again
                 retry_later(work, at, self._absent[0], work.now_us)

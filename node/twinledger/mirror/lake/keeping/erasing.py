@@ -1,22 +1,18 @@
-"""Removes from the files what the member has lost, what has expired, and what a recovery undid."""
+"""Removes from the files what the member has lost, what has expired, and days to take again."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Mapping
 
-from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.rows import ints, pc
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Head, Kind
-from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
 from twinledger.mirror.lake.statements import among
-from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.days import Day, find_day
 from twinledger.twins.private.keys import PART_MASK
 
 
-def erase_hidden(work: Work) -> None:
+def erase_hidden(work: Work, *, may_pause: bool = True) -> None:
     """Rewrites every file that has a slot which is hidden now."""
     manifest = work.store.manifest
     for (collection,) in manifest.run("SELECT DISTINCT collection FROM hidden WHERE NOT is_gone"):
@@ -28,7 +24,8 @@ def erase_hidden(work: Work) -> None:
         while files := manifest.files(near, last_id, collection, slots[0], slots[-1]):
             last_id = files[0].id
             _erase_in(work, files[0], slots)
-            work.pause()
+            if may_pause:
+                work.pause()
         with manifest.transaction():
             for slot in slots:
                 query = "UPDATE hidden SET is_gone = 1 WHERE collection = ? AND slot = ?"
@@ -122,51 +119,3 @@ def _drop(work: Work, at: DayId) -> None:
     for table in ("days", "segments", "omissions"):
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY}", *at)
     manifest.next_version()
-
-
-def follow_other_chain(work: Work) -> None:
-    """Keeps the segments that are still the ledger's, since the lake may be their last copy."""
-    manifest, work.seen = work.store.manifest, Head()
-    with work.state() as state:
-        restored, days, differing = set(), {}, {}
-        for collection, slot in manifest.run("SELECT collection, slot FROM hidden"):
-            named = find_binding(state, slot)
-            if not named or named[2].is_held_by(work.member) or named[2].collection != collection:
-                restored.add(collection)
-        for at in map(DayId._make, manifest.run("SELECT collection, day FROM days")):
-            record, row = find_day(state, *at), manifest.day(at)
-            if (
-                at.collection in restored
-                or record is None
-                or not row.digest
-                or at in work.store.to_retake
-                or row.source_seal > max((each.number for each in record.seals), default=0)
-            ):
-                days[at] = 0
-            elif record.digest != row.digest:
-                differing[at] = record
-    retake(work, days | {at: _common_segments(work, at, it) for at, it in differing.items()})
-    with manifest.transaction():
-        for collection in restored:
-            manifest.run("DELETE FROM hidden WHERE collection = ?", collection)
-        manifest.run("DELETE FROM collections")
-        # Seals and answers may be lost.
-        manifest.run("UPDATE days SET checked_root = x'', sealed = 0, dispute = ''")
-        block = work.seen.block_height, work.seen.block_hash
-        manifest.run("UPDATE lake SET block_height = ?, block_hash = ?", *block)
-
-
-def _common_segments(work: Work, at: DayId, record: Day) -> int:
-    """Returns how many first segments of a day are known to be the same in lake and ledger."""
-    manifest, count = work.store.manifest, 0
-    with suppress_codes(
-        Code.CONTENT_UNAVAILABLE, Code.SERIES_ERASED, Code.NOT_A_READER, Code.MALFORMED
-    ):
-        if manifest.digest(at, record.segments) == record.digest:
-            return record.segments
-        entries = work.start(NodeCalls.entries, at, record, 0, bytes(32)).result()
-        for entry in entries[: manifest.day(at).segments]:
-            if entry.link != manifest.entry(at, entry.number).link:
-                break
-            count += 1
-    return count

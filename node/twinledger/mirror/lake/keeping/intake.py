@@ -20,7 +20,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.lake.keeping import figures, rows
 from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work, without_values
-from twinledger.mirror.lake.manifest import MISSING, OF_DAY, SUMMARIZED, DayId, Kind
+from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, SUMMARIZED, DayId, Kind
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.judge import Judge
@@ -186,7 +186,8 @@ class Intake:
             return 0
         missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
         file, fault = _open(entry, call)
-        if version and not missing and file is not None:  # better than another member's seal
+        is_better = version and not missing and file is not None  # than another member's seal
+        if is_better and self._manifest.day(at).source_seal != LOST_SEAL:
             work.store.to_retake.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         omissions = [Omission.of_node(entry, fault, entry.root)]

@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.lake.keeping import compaction, erasing
+from twinledger.mirror.lake.keeping import compaction, erasing, recovery
 from twinledger.mirror.lake.keeping.intake import Intake
 from twinledger.mirror.lake.keeping.sealing import QUIET_US, Sealing
 from twinledger.mirror.lake.keeping.store import Store
@@ -92,7 +92,7 @@ class Keeper:
                     erasing.retake(work, dict.fromkeys(work.store.to_retake, 0))
                     work.store.to_retake.clear()
                 elif work.start(NodeCalls.is_caught_up).result():
-                    erasing.follow_other_chain(work)
+                    recovery.follow_other_chain(work)
                     SealRequest().save(work.store.folder.parent)
                 else:  # a database that is being rebuilt will get the block again
                     raise LedgerError(Code.MIRROR_NOT_READY)
@@ -171,6 +171,7 @@ class Keeper:
         work, is_open = self.work, True
         if work.may_try("seal", at):
             with work.attempt("seal", at):
+                recovery.ask_for_erased(work, at)
                 is_open = self._sealing.attend(at, self._survey.height)
         if at in self._changed_us and work.may_try("compact", at):
             with work.attempt("compact", at):

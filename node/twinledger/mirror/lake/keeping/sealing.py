@@ -9,7 +9,7 @@ from twinledger.mirror.lake.holding import sealed_segments
 from twinledger.mirror.lake.keeping.borrowing import borrow, disputes, is_discredited, may_borrow
 from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, own_leaves
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind
+from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, DayId, Kind
 from twinledger.mirror.lake.messages import SealRequest
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SEAL, write_file
@@ -55,6 +55,7 @@ class Sealing:
             if self._first_waiting(at) > last.segments and work.may_try("check the seal of", at):
                 with work.attempt("check the seal of", at):
                     is_outdated = self._answer(at, last) is Verdict.OUTDATED
+                    self._replace_lost(at, last)
         is_unsealed = owner == work.member and sealed_segments(record, owner) < record.segments
         if is_unsealed or (is_outdated and owner == work.member):
             self._seal_if_due(at, record, is_outdated)
@@ -101,7 +102,8 @@ class Sealing:
             ):
                 return
             if may_borrow(work, at, seal):
-                if row.is_foreign:  # a day rests on one such seal, whose disputes are watched
+                # A day rests on one such seal, whose disputes are watched.
+                if row.is_foreign and row.source_seal != LOST_SEAL:
                     work.store.to_retake.add(at)
                     return
                 borrow(work, at, seal)
@@ -111,10 +113,7 @@ class Sealing:
         work, row = self._work, self._manifest.day(at)
         if row.checked_root == seal.root or row.is_foreign or disputes(seal, work.member):
             return None
-        basis = seal.root, self._version(at, seal.segments)
-        if at not in self._verdicts or self._verdicts[at][0] != basis:
-            self._verdicts[at] = basis, compare(work, at, seal)
-        verdict = self._verdicts[at][1]
+        version, verdict = self._version(at, seal.segments), self._compare(at, seal)
         if verdict in (Verdict.OUTDATED, Verdict.UNKNOWN):
             return verdict
         has_vouched = seal.sealer == work.identity or work.member in map(member_of, seal.confirmed)
@@ -122,14 +121,37 @@ class Sealing:
         is_open = newest is not None and any(
             each.root == seal.root and not disputes(each, work.member) for each in newest.seals
         )
-        if is_open and not (confirms and (has_vouched or seal.number <= row.source_seal)):
+        may_be_source = seal.number <= row.source_seal or (
+            row.source_seal == LOST_SEAL and work.member in seal.vouchers
+        )
+        if is_open and not (confirms and (has_vouched or may_be_source)):
             answer = AnswerSeal(
                 **at._asdict(), number=seal.number, root=seal.root, confirms=confirms
             )
             work.finish(work.start(NodeCalls.answer, answer))
-        self._note_checked(at, seal.root, seal.segments, basis[1])
+        self._note_checked(at, seal.root, seal.segments, version)
         del self._verdicts[at]
         return verdict
+
+    def _compare(self, at: DayId, seal: Seal) -> Verdict:
+        basis = seal.root, self._version(at, seal.segments)
+        if at not in self._verdicts or self._verdicts[at][0] != basis:
+            self._verdicts[at] = basis, compare(self._work, at, seal)
+        return self._verdicts[at][1]
+
+    def _replace_lost(self, at: DayId, seal: Seal) -> None:
+        """Lets a day rest on a seal that has all of it, or on one that its member vouches for."""
+        work, row = self._work, self._manifest.day(at)
+        if row.source_seal != LOST_SEAL or seal.segments < row.segments:
+            return
+        verdict = self._compare(at, seal)
+        if verdict is Verdict.SAME:
+            with self._manifest.transaction():
+                self._manifest.set_day(at, source_seal=seal.number)
+                self._manifest.next_version()
+            work.changed.add(at)
+        elif verdict is Verdict.FALSE and row.is_foreign and work.member in seal.vouchers:
+            work.store.to_retake.add(at)
 
     def _version(self, at: DayId, segments: int) -> object:
         """Returns something that changes with what the lake has of a day's first segments."""

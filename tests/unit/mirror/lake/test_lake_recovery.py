@@ -1,0 +1,202 @@
+"""A lake after a recovery has cut blocks off, when it may be the last copy of its samples."""
+
+import copy
+from contextlib import contextmanager
+
+import pytest
+
+from tests.support.execution.chain import MAKER
+from tests.support.execution.chain import START_US as T
+from tests.unit.mirror.lake.test_lake_intake import omitted, on_disk, totals
+from tests.unit.mirror.lake.test_lake_seals import CONFIRMED, answers, forge
+from twinledger.client import operations as op
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.lake.keeping import recovery
+from twinledger.mirror.lake.manifest import MISSING
+from twinledger.mirror.lake.report import warnings_of
+from twinledger.segments.leaves import Leaf
+from twinledger.twins.series.corrections import SampleChange
+
+
+@contextmanager
+def lost_in_a_recovery(site):
+    mirrored, chain = site.mirrored, copy.copy(site.mirrored.chain)
+    for name, value in vars(chain).items():
+        if name != "genesis":
+            setattr(chain, name, copy.deepcopy(value) if name == "state" else copy.copy(value))
+    blocks, entries = list(mirrored.blocks), copy.deepcopy(site.entries)
+    yield
+    mirrored.writer.clear()
+    mirrored.writer.append(blocks)
+    mirrored.chain, site.entries = chain, entries
+
+
+def settle(*lakes, may_fail=False):
+    for kept in lakes * 3:
+        kept.catch_up(HOUR_US, may_fail=may_fail)
+
+
+def doubts(kept, site):
+    with kept.snapshot() as lake:
+        return [each.kind for each in lake.doubts(site.at.collection)]
+
+
+@pytest.mark.parametrize("since", [[], [5.0]])
+def test_a_recovery_keeps_and_seals_segments_that_only_the_lake_has(site, owner, reader, since):
+    site.record({site.a: [(T, 1.0), (T, 2.0)]})
+    site.correct(site.a, SampleChange(T, 1.0, 1.5))
+    with lost_in_a_recovery(site):
+        site.record({site.a: [(T, 3.0)]})
+        site.correct(site.a, SampleChange(T, 2.0, 2.5))
+        owner.seal_now()
+    site.raw.clear()
+    for value in since:
+        site.record({site.a: [(T, value)]})
+    owner.catch_up()
+    with owner.snapshot() as lake:
+        assert lake.rows(f"SELECT sum FROM {lake.totals(None)}") == [(3.5 + sum(since),)]
+    owner.seal_now()
+    reader.catch_up()
+    reader.catch_up(DAY_US)
+    assert owner.values() == reader.values() == [1.5, 2.0, *since]
+
+
+@pytest.mark.parametrize("lost", ["a segment", "an erasure"])
+def test_a_recovery_leaves_nothing_of_the_lost_blocks(site, reader, lost):
+    site.record({site.a: [(T, 1.0)]})
+    with lost_in_a_recovery(site):
+        if lost == "a segment":
+            site.record({site.a: [(T, 2.0)]})
+        else:
+            site.run(op.erase_series("pump", ["a"]))
+        reader.catch_up()
+    site.record({site.a: [(T - DAY_US, 3.0)]})
+    with pytest.raises(LedgerError) as refusal:
+        reader.values()
+    assert refusal.value.code is Code.MIRROR_NOT_READY
+    settle(reader)
+    assert reader.values() == [3.0, 1.0]
+
+
+@pytest.mark.parametrize("lost", [[], [2.0]])
+def test_a_day_stays_although_its_node_cannot_list_its_segments(site, reader, lost):
+    def unavailable(*_):
+        raise LedgerError(Code.CONTENT_UNAVAILABLE)
+
+    site.record({site.a: [(T, 1.0)]})
+    with lost_in_a_recovery(site):
+        for value in lost:
+            site.record({site.a: [(T, value)]})
+        site.run(op.create_twin("lost"))
+        reader.catch_up()
+    site.raw.clear()
+    for value in (3.0, 4.0):
+        site.record({site.a: [(T, value)]})
+    reader._entries = unavailable
+    reader.catch_up(may_fail=True)
+    with reader.snapshot() as lake:
+        assert (reader.values(), lake.pending(site.at.collection)) == ([1.0], {site.at.day: 2})
+    del reader._entries
+    settle(reader)
+    assert reader.values() == [1.0, 3.0, 4.0]
+
+
+def take_from_a_lost_seal(site, owner, kept):
+    """Leaves no file at any node, and returns that of the first segment."""
+    first = site.record({site.a: [(T, 1.25)]})
+    site.record({site.b: [(T, 2.0)]})
+    files = {first: site.raw[first]}
+    with lost_in_a_recovery(site):
+        site.record({site.b: [(T, 3.0)]})
+        owner.seal_now()
+        site.raw = {it.root: site.raw[it.root] for it in site.seals}
+        kept.catch_up()
+        assert kept.values() == [1.25, 2.0, 3.0]
+    site.raw.clear()
+    return files
+
+
+def test_the_owner_seals_again_what_it_took_from_a_lost_seal(site, owner, reader):
+    take_from_a_lost_seal(site, owner, rebuilt := site.lake("rebuilt"))
+    rebuilt.catch_up()
+    rebuilt.seal_now()
+    settle(reader)
+    assert (rebuilt.values(), doubts(rebuilt, site)) == ([1.25, 2.0], [])
+    assert reader.values() == [1.25, 2.0]
+
+
+@pytest.mark.parametrize("then", ["nothing", "a segment", "a seal that lacks it", "a false seal"])
+def test_a_day_from_a_lost_seal_of_others_stays_until_it_is_erased(site, owner, reader, then):
+    files = take_from_a_lost_seal(site, owner, reader)
+    if then != "nothing":
+        site.raw |= files
+    if then == "a seal that lacks it":
+        site.lake("rebuilt").seal_now(omits_missing=True)
+    elif then == "a false seal":
+        forge(site, [Leaf(site.a, [T], [9.0], [1])])
+    settle(reader)
+    assert (reader.values(), doubts(reader, site)) == ([1.25, 2.0], ["unconfirmed"])
+    site.run(op.erase_series("pump", ["a"]))
+    reader.catch_up()
+    assert (reader.values(), ".25" in on_disk(reader)) == ([2.0], False)
+
+
+def test_a_day_from_a_lost_seal_goes_when_the_same_seal_is_made_and_disputed(site, owner, reader):
+    take_from_a_lost_seal(site, owner, reader)
+    settle(reader, owner)
+    owner.seal_now()
+    site.run(op.answer_seal(*site.at, number=1, root=site.seals[0].root, confirms=False))
+    settle(reader)
+    assert reader.values() == []
+
+
+def test_a_seal_that_the_member_confirms_outweighs_a_lost_seal_of_others(site, owner, reader):
+    reader.copies[site.record({site.a: [(T, 1.0)]})] = None
+    with lost_in_a_recovery(site):
+        forge(site, [Leaf(site.a, [T], [9.0], [1])])
+        reader.catch_up()
+    owner.seal_now()
+    settle(site.lake("with the segment", MAKER), reader)
+    assert (reader.values(), doubts(reader, site)) == ([1.0], [])
+
+
+def lose_an_erasure(site, *lakes):
+    with lost_in_a_recovery(site):
+        settle(*lakes)
+        site.run(op.erase_series("pump", ["b"]))
+        settle(*lakes)
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_a_lost_erasure_costs_no_other_series_and_can_be_repeated(
+    site, owner, reader, monkeypatch, is_large
+):
+    monkeypatch.setattr(recovery, "OMISSIONS_MAX", 1 if is_large else 100)
+    site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0)], site.c: [(T, 3.0)]})
+    lose_an_erasure(site, owner, reader)
+    site.raw.clear()
+    site.record({site.b: [(T + 1, 4.0)]})
+    settle(owner, reader, may_fail=is_large)
+    assert owner.values() == [1.0, 3.0, 4.0]
+    assert omitted(owner, site, site.b) == [(1, MISSING)]
+    assert omitted(owner, site, site.a, site.c) == []
+    assert ("undone an erasure" in next(warnings_of(owner.manifest))) == is_large
+    site.run(op.erase_series("pump", ["b"]))
+    settle(owner)
+    owner.seal_now()
+    settle(reader)
+    assert (owner.values(), omitted(owner, site), answers(site)) == ([1.0, 3.0], [], CONFIRMED)
+
+
+@pytest.mark.parametrize("source", ["segments", "seal"])
+def test_after_a_lost_erasure_another_copy_counts_once(site, owner, source):
+    roots = [site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0), (T + HOUR_US, 3.0)]})]
+    roots.append(site.correct(site.b, SampleChange(T, 2.0, 2.5)))
+    owner.seal_now()
+    (kept := site.lake("second")).copies = dict.fromkeys(roots if source == "seal" else ())
+    lose_an_erasure(site, kept)
+    site.record({site.b: [(T + 2 * HOUR_US, 4.0)]})
+    settle(kept)
+    assert (kept.values(), omitted(kept, site)) == ([1.0, 2.5, 3.0, 4.0], [])
+    assert (totals(kept), site.seals[-1].disputed) == ([(1, 1.0, 1.0), (3, 9.5, 4.0)], ())
