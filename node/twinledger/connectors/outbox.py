@@ -33,6 +33,9 @@ _COMMIT_ROWS_MAX: Final = 20_000
 """From this many rows on, further calls wait for the next commit."""
 _TIMEOUT_SECONDS: Final = 10.0
 """How long the ledger may be silent before that is a problem."""
+_BEYOND_ERASURE: Final = (
+    " Until then no erasure reaches its private readings. If nobody takes over, delete its files."
+)
 _TICK_SECONDS: Final = 1.0
 """The pause after a failure, and between two looks at what no caller announces."""
 _BEHIND_SECONDS: Final = 60.0
@@ -374,7 +377,7 @@ class Outbox:
         if error.code is Code.OUTBOX_UNWRITABLE:
             self.problems.report(_OUTBOX, error)
         else:
-            self.problems.report(LEDGER, _as_delay(error))
+            self.problems.report(LEDGER, _as_delay(error, bool(self._store.private.series)))
         await asyncio.sleep(_TICK_SECONDS)
 
     def _announce_progress(self) -> None:
@@ -406,10 +409,12 @@ def _check_limits(max_bytes: int, max_age_seconds: float, copies: int) -> None:
         raise LedgerError(Code.BAD_REQUEST, f"copies is at most {READERS_MAX}")
 
 
-def _as_delay(error: LedgerError) -> LedgerError:
+def _as_delay(error: LedgerError, has_private: bool) -> LedgerError:
     """Returns one error for all faces of an outage, without the advice to send again by hand."""
     if error.code is Code.IDENTITY_REVOKED:
-        return LedgerError(Code.READINGS_STRANDED, error.summary)
+        stranded = LedgerError(Code.READINGS_STRANDED, error.summary)
+        step = stranded.next_step + _BEYOND_ERASURE * has_private
+        return LedgerError(stranded.code, stranded.detail, next_step=step)
     is_outage = error.code in RETRYABLE or error.code is Code.EXPIRED
     return LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftwinledger/v1/write_terms.proto\x12\rtwinledger.v1\".\n\x0bNamedSeries\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0e\n\x06series\x18\x02 \x03(\t\"\x9a\x01\n\x14GetWriteTermsRequest\x12)\n\x05twins\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.NamedSeries\x12\r\n\x05\x62inds\x18\x02 \x01(\x08\x12\x10\n\x08\x63orrects\x18\x03 \x01(\x08\x12\x12\n\nco_authors\x18\x04 \x03(\t\x12\x13\n\x0b\x63ollections\x18\x05 \x03(\t\x12\r\n\x05since\x18\x06 \x01(\x04\"\x9e\x01\n\x15GetWriteTermsResponse\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12\x0f\n\x07time_us\x18\x02 \x01(\x03\x12,\n\x05twins\x18\x03 \x03(\x0b\x32\x1d.twinledger.v1.TwinWriteTerms\x12\x0f\n\x07\x63hanged\x18\x04 \x03(\x04\x12\x13\n\x0b\x61ll_changed\x18\x05 \x01(\x08\x12\x10\n\x08subjects\x18\x06 \x03(\t\"c\n\x0eTwinWriteTerms\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x10\n\x08until_us\x18\x02 \x01(\x03\x12/\n\x06series\x18\x03 \x03(\x0b\x32\x1f.twinledger.v1.SeriesWriteTerms\"\xe6\x01\n\x10SeriesWriteTerms\x12\x12\n\nis_private\x18\x01 \x01(\x08\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\x32\n\x08\x62indings\x18\x03 \x03(\x0b\x32 .twinledger.v1.BindingWriteTerms\x12.\n\x04next\x18\x04 \x01(\x0b\x32 .twinledger.v1.BindingWriteTerms\x12\x0f\n\x07manages\x18\x05 \x01(\x08\x12\x12\n\nrestricted\x18\x06 \x01(\x08\x12\x12\n\nhas_public\x18\x07 \x01(\x08\x12\x11\n\tresembles\x18\x08 \x01(\t\"\xc9\x01\n\x11\x42indingWriteTerms\x12\r\n\x05owner\x18\x01 \x01(\t\x12\x0f\n\x07readers\x18\x02 \x03(\t\x12\x11\n\tkeep_days\x18\x03 \x01(\r\x12\x0f\n\x07\x66rom_us\x18\x04 \x01(\x03\x12\r\n\x05to_us\x18\x05 \x01(\x03\x12\x0e\n\x06\x63losed\x18\x06 \x01(\x08\x12\x0c\n\x04sold\x18\x07 \x01(\x08\x12\x0e\n\x06\x65rased\x18\x08 \x01(\x04\x12\x13\n\x0breopened_us\x18\t \x01(\x03\x12\r\n\x05model\x18\n \x01(\t\x12\x0f\n\x07refusal\x18\x0b \x01(\t\"+\n\x15\x46indBlindRulesRequest\x12\x12\n\noperations\x18\x01 \x03(\x0c\"U\n\x16\x46indBlindRulesResponse\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.BlindRule\x12\x12\n\nis_partial\x18\x02 \x01(\x08\"<\n\tBlindRule\x12\x11\n\toperation\x18\x01 \x01(\r\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0e\n\x06series\x18\x03 \x01(\t\"c\n\x12\x46indSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x16\n\x0etransaction_id\x18\x03 \x01(\x0c\x12\x14\n\x0c\x61\x66ter_height\x18\x04 \x01(\x04\"+\n\x13\x46indSegmentResponse\x12\x14\n\x0cis_committed\x18\x01 \x01(\x08\x42?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftwinledger/v1/write_terms.proto\x12\rtwinledger.v1\".\n\x0bNamedSeries\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0e\n\x06series\x18\x02 \x03(\t\"\x9a\x01\n\x14GetWriteTermsRequest\x12)\n\x05twins\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.NamedSeries\x12\r\n\x05\x62inds\x18\x02 \x01(\x08\x12\x10\n\x08\x63orrects\x18\x03 \x01(\x08\x12\x12\n\nco_authors\x18\x04 \x03(\t\x12\x13\n\x0b\x63ollections\x18\x05 \x03(\t\x12\r\n\x05since\x18\x06 \x01(\x04\"\x9e\x01\n\x15GetWriteTermsResponse\x12\x0e\n\x06height\x18\x01 \x01(\x04\x12\x0f\n\x07time_us\x18\x02 \x01(\x03\x12,\n\x05twins\x18\x03 \x03(\x0b\x32\x1d.twinledger.v1.TwinWriteTerms\x12\x0f\n\x07\x63hanged\x18\x04 \x03(\x04\x12\x13\n\x0b\x61ll_changed\x18\x05 \x01(\x08\x12\x10\n\x08subjects\x18\x06 \x03(\t\"c\n\x0eTwinWriteTerms\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x10\n\x08until_us\x18\x02 \x01(\x03\x12/\n\x06series\x18\x03 \x03(\x0b\x32\x1f.twinledger.v1.SeriesWriteTerms\"\xf7\x01\n\x10SeriesWriteTerms\x12\x12\n\nis_private\x18\x01 \x01(\x08\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\x32\n\x08\x62indings\x18\x03 \x03(\x0b\x32 .twinledger.v1.BindingWriteTerms\x12.\n\x04next\x18\x04 \x01(\x0b\x32 .twinledger.v1.BindingWriteTerms\x12\x0f\n\x07manages\x18\x05 \x01(\x08\x12\x12\n\nrestricted\x18\x06 \x01(\x08\x12\x12\n\nhas_public\x18\x07 \x01(\x08\x12\x11\n\tresembles\x18\x08 \x01(\t\x12\x0f\n\x07gone_us\x18\t \x03(\x03\"\xc9\x01\n\x11\x42indingWriteTerms\x12\r\n\x05owner\x18\x01 \x01(\t\x12\x0f\n\x07readers\x18\x02 \x03(\t\x12\x11\n\tkeep_days\x18\x03 \x01(\r\x12\x0f\n\x07\x66rom_us\x18\x04 \x01(\x03\x12\r\n\x05to_us\x18\x05 \x01(\x03\x12\x0e\n\x06\x63losed\x18\x06 \x01(\x08\x12\x0c\n\x04sold\x18\x07 \x01(\x08\x12\x0e\n\x06\x65rased\x18\x08 \x01(\x04\x12\x13\n\x0breopened_us\x18\t \x01(\x03\x12\r\n\x05model\x18\n \x01(\t\x12\x0f\n\x07refusal\x18\x0b \x01(\t\"+\n\x15\x46indBlindRulesRequest\x12\x12\n\noperations\x18\x01 \x03(\x0c\"U\n\x16\x46indBlindRulesResponse\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.BlindRule\x12\x12\n\nis_partial\x18\x02 \x01(\x08\"<\n\tBlindRule\x12\x11\n\toperation\x18\x01 \x01(\r\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0e\n\x06series\x18\x03 \x01(\t\"c\n\x12\x46indSegmentRequest\x12\x12\n\ncollection\x18\x01 \x01(\t\x12\x0b\n\x03\x64\x61y\x18\x02 \x01(\r\x12\x16\n\x0etransaction_id\x18\x03 \x01(\x0c\x12\x14\n\x0c\x61\x66ter_height\x18\x04 \x01(\x04\"+\n\x13\x46indSegmentResponse\x12\x14\n\x0cis_committed\x18\x01 \x01(\x08\x42?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,17 +41,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TWINWRITETERMS']._serialized_start=416
   _globals['_TWINWRITETERMS']._serialized_end=515
   _globals['_SERIESWRITETERMS']._serialized_start=518
-  _globals['_SERIESWRITETERMS']._serialized_end=748
-  _globals['_BINDINGWRITETERMS']._serialized_start=751
-  _globals['_BINDINGWRITETERMS']._serialized_end=952
-  _globals['_FINDBLINDRULESREQUEST']._serialized_start=954
-  _globals['_FINDBLINDRULESREQUEST']._serialized_end=997
-  _globals['_FINDBLINDRULESRESPONSE']._serialized_start=999
-  _globals['_FINDBLINDRULESRESPONSE']._serialized_end=1084
-  _globals['_BLINDRULE']._serialized_start=1086
-  _globals['_BLINDRULE']._serialized_end=1146
-  _globals['_FINDSEGMENTREQUEST']._serialized_start=1148
-  _globals['_FINDSEGMENTREQUEST']._serialized_end=1247
-  _globals['_FINDSEGMENTRESPONSE']._serialized_start=1249
-  _globals['_FINDSEGMENTRESPONSE']._serialized_end=1292
+  _globals['_SERIESWRITETERMS']._serialized_end=765
+  _globals['_BINDINGWRITETERMS']._serialized_start=768
+  _globals['_BINDINGWRITETERMS']._serialized_end=969
+  _globals['_FINDBLINDRULESREQUEST']._serialized_start=971
+  _globals['_FINDBLINDRULESREQUEST']._serialized_end=1014
+  _globals['_FINDBLINDRULESRESPONSE']._serialized_start=1016
+  _globals['_FINDBLINDRULESRESPONSE']._serialized_end=1101
+  _globals['_BLINDRULE']._serialized_start=1103
+  _globals['_BLINDRULE']._serialized_end=1163
+  _globals['_FINDSEGMENTREQUEST']._serialized_start=1165
+  _globals['_FINDSEGMENTREQUEST']._serialized_end=1264
+  _globals['_FINDSEGMENTRESPONSE']._serialized_start=1266
+  _globals['_FINDSEGMENTRESPONSE']._serialized_end=1309
 # @@protoc_insertion_point(module_scope)

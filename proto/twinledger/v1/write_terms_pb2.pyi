@@ -154,8 +154,8 @@ global___TwinWriteTerms = TwinWriteTerms
 
 @typing.final
 class SeriesWriteTerms(google.protobuf.message.Message):
-    """The terms of one series. A caller without any right to it gets no owner, reader or model. Unless it
-    once could write the series, it gets only `is_private`, and a `next` with the refusal.
+    """The terms of one series. A caller without any right to it gets only `is_private`, `gone_us`, and a
+    `next` with the refusal.
     """
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
@@ -168,6 +168,7 @@ class SeriesWriteTerms(google.protobuf.message.Message):
     RESTRICTED_FIELD_NUMBER: builtins.int
     HAS_PUBLIC_FIELD_NUMBER: builtins.int
     RESEMBLES_FIELD_NUMBER: builtins.int
+    GONE_US_FIELD_NUMBER: builtins.int
     is_private: builtins.bool
     """Whether it takes no public samples."""
     number: builtins.int
@@ -188,6 +189,12 @@ class SeriesWriteTerms(google.protobuf.message.Message):
     def next(self) -> global___BindingWriteTerms:
         """Without a current binding: the terms of a new one. Its readers are the twin's default, if any."""
 
+    @property
+    def gone_us(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+        """For a caller that gets no bindings: the beginning and the end of each period that is erased or
+        has expired, ascending. Its outbox must destroy the readings that it could not deliver.
+        """
+
     def __init__(
         self,
         *,
@@ -199,9 +206,10 @@ class SeriesWriteTerms(google.protobuf.message.Message):
         restricted: builtins.bool = ...,
         has_public: builtins.bool = ...,
         resembles: builtins.str = ...,
+        gone_us: collections.abc.Iterable[builtins.int] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["next", b"next"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "resembles", b"resembles", "restricted", b"restricted"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "gone_us", b"gone_us", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "resembles", b"resembles", "restricted", b"restricted"]) -> None: ...
 
 global___SeriesWriteTerms = SeriesWriteTerms
 

@@ -72,6 +72,7 @@ class SeriesTerms:
     restricted: bool
     has_public: bool
     resembles: str
+    gone_us: tuple[int, ...]
 
     @property
     def latest(self) -> Binding | None:
@@ -85,7 +86,7 @@ class SeriesTerms:
 
     def gone(self, time_us: int, after_height: int = 0) -> list[range]:
         """Returns the periods that have expired at a time, or were erased above a height."""
-        periods = []
+        periods = [] if after_height else [*map(range, self.gone_us[::2], self.gone_us[1::2])]
         for each in self.bindings:
             if each.erased > after_height:
                 periods.append(range(each.from_us, each.to_us))
@@ -105,7 +106,7 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     it = pb.SeriesWriteTerms.FromString(raw)
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
-    standing = it.manages, it.restricted, it.has_public, it.resembles
+    standing = it.manages, it.restricted, it.has_public, it.resembles, tuple(it.gone_us)
     return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing)
 
 

@@ -1,7 +1,8 @@
 """Tells a writer what ``segments.judge`` will ask of its samples, though it may not read them."""
 
+from collections.abc import Sequence
 from functools import cached_property
-from itertools import islice, takewhile
+from itertools import pairwise, takewhile, zip_longest
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
@@ -9,27 +10,25 @@ from twinledger.consortium.members import load_consortium
 from twinledger.inputs.lookalikes import folded
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
 from twinledger.node.calls.readers import check_read
 from twinledger.node.segments.held import HeldSegments
 from twinledger.segments.judge import expiries_us
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.twins.access import Access
 from twinledger.twins.access_rules import Permission, subjects_of
 from twinledger.twins.fleets import load_access
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.private_series import manages
 from twinledger.twins.private.bindings import (
-    PrivateSeries,
     SeriesBinding,
     find_private_series,
     find_private_twin,
 )
-from twinledger.twins.private.collections import changes, find_collection
+from twinledger.twins.private.collections import changes, find_collection, first_kept_day
 from twinledger.twins.private.days import find_day
 from twinledger.twins.private.defaults import find_default
-from twinledger.twins.private.terms import all_terms, fleet_changed, terms_before
+from twinledger.twins.private.terms import fleet_changed, terms_before
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.totals import CALENDAR_END_US
@@ -38,7 +37,6 @@ from twinledger.v1 import write_terms_pb2 as pb
 
 _ASKED_MAX: Final = 2_000
 _CHANGES_MAX: Final = 4_096
-_FORMER_TERMS_MAX: Final = 128
 _ANY_RIGHT: Final = (Permission.WRITE, Permission.READ, Permission.CORRECT, Permission.ADMINISTER)
 
 
@@ -109,7 +107,6 @@ class _Twin:
         self._private = find_private_twin(asked.state, twin.twin_id)
         self._default = find_default(asked.state, twin.owner, twin.model)
         self._guards: dict[int, list[Guard]] = {}
-        self._former: dict[int, list[Access]] = {}
         self._expiries_us: list[int] = []
         self._is_visible = False
 
@@ -136,16 +133,14 @@ class _Twin:
         terms = pb.SeriesWriteTerms(is_private=bool(record or self._default))
         if not (terms.is_private or self._asked.request.binds):
             return terms
-        if not (self._has_right(self._next, path) or (record and self._could_write(record, path))):
+        bindings = record.bindings if record else ()
+        if not (self._has_right(self._next, path) or self._writes_for_seller(bindings, path)):
             terms.next.to_us, terms.next.refusal = CALENDAR_END_US, Code.ACCESS_DENIED
+            terms.gone_us.extend(self._gone_us(bindings))
             return terms
-        previous = None
-        for each in record.bindings if record else ():
-            terms.bindings.append(self._of_binding(each, path))
-            if previous and previous.erased and not previous.sold:
-                with suppress_codes(Code.PRUNED, Code.BLOCK_NOT_FOUND):
-                    terms.bindings[-1].reopened_us = state.header(each.begun).time_us
-            previous = each
+        terms.bindings.extend(self._of_binding(each, path) for each in bindings)
+        for number, pair in enumerate(pairwise(bindings), 1):
+            terms.bindings[number].reopened_us = self._reopened_us(*pair)
         terms.number = record.number if record else 0
         if not (record and record.current):
             terms.next.CopyFrom(self._of_binding(self._next, path))
@@ -158,34 +153,45 @@ class _Twin:
                 terms.resembles = self._by_folded_name.get(folded(series), "")
         return terms
 
-    def _has_right(self, binding: SeriesBinding, path: str) -> bool:
+    def _has_right(
+        self, binding: SeriesBinding, path: str, rights: Sequence[Permission] = _ANY_RIGHT
+    ) -> bool:
         decide, caller = self._guards_of(binding)[0].access.decide, self._asked.authors[0]
-        return any(decide(caller, right, path).allowed for right in _ANY_RIGHT)
+        return any(decide(caller, right, path).allowed for right in rights)
 
-    def _could_write(self, record: PrivateSeries, path: str) -> bool:
-        """Returns whether the caller could ever write or correct a series, under any owner."""
-        caller, rights = self._asked.authors[0], (Permission.WRITE, Permission.CORRECT)
-        return any(
-            access.decide(caller, right, path).allowed
-            for binding in {it.sold: it for it in (*record.bindings, self._next)}.values()
-            for access in self._former_accesses(binding)
-            for right in rights
-        )
-
-    def _former_accesses(self, binding: SeriesBinding) -> list[Access]:
-        """Returns the rules of a binding's last terms, with and without those that have expired."""
+    def _writes_for_seller(self, bindings: Sequence[SeriesBinding], path: str) -> bool:
         check_read(0)
-        if binding.sold not in self._former:
-            terms = all_terms(self._asked.state, self._twin.twin_id, binding)
-            self._former[binding.sold] = [
-                load_access(each, each.twin, time_us)
-                for each in islice(terms, 1 + _FORMER_TERMS_MAX)
-                for time_us in (0, self._asked.times_us[0])
-            ]
-        return self._former[binding.sold]
+        rights = Permission.WRITE, Permission.CORRECT
+        return any(self._has_right(each, path, rights) for each in bindings if each.sold)
+
+    def _reopened_us(self, previous: SeriesBinding, binding: SeriesBinding) -> int:
+        if previous.erased and not previous.sold:
+            with suppress_codes(Code.PRUNED, Code.BLOCK_NOT_FOUND):
+                return self._asked.state.header(binding.begun).time_us
+        return 0
+
+    def _gone_us(self, bindings: Sequence[SeriesBinding]) -> list[int]:
+        """Returns what a writer would derive from bindings, but without the borders between them.
+
+        Every caller gets this, since the ledger cannot tell whose outbox has readings of a series.
+        """
+        periods, borders_us = [], list[int]()
+        for it, following in zip_longest(bindings, bindings[1:]):
+            if it.erased:
+                end_us = self._reopened_us(it, following) if following else CALENDAR_END_US
+                periods.append((it.from_us, it.to_us if it.sold else max(it.to_us, end_us)))
+            elif not it.closed:
+                kept_us = first_kept_day(it.keep_days, self._asked.times_us[0]) * DAY_US
+                periods.append((it.from_us, min(it.to_us, kept_us)))
+        for from_us, to_us in sorted(periods):
+            if borders_us and from_us <= borders_us[-1]:
+                borders_us[-1] = max(borders_us[-1], to_us)
+            elif from_us < to_us:
+                borders_us += from_us, to_us
+        return borders_us
 
     def _of_binding(self, it: SeriesBinding, path: str) -> pb.BindingWriteTerms:
-        """Even a writer who has lost its rights learns which of its readings it must destroy."""
+        """A seller's writer learns of the buyer's bindings only which readings it must destroy."""
         terms = pb.BindingWriteTerms(
             keep_days=it.keep_days,
             from_us=it.from_us,
@@ -207,6 +213,7 @@ class _Twin:
     def _guards_of(self, binding: SeriesBinding) -> list[Guard]:
         """Returns a guard for each set of access rules under which the next block may fall."""
         if binding.sold not in self._guards:
+            check_read(0)
             asked, (first_us, now_us) = self._asked, self._asked.times_us
             terms = terms_before(asked.state, self._twin.twin_id, binding, asked.height + 1)
             borders_us = expiries_us(terms)

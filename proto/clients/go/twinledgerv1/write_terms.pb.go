@@ -324,8 +324,8 @@ func (x *TwinWriteTerms) GetSeries() []*SeriesWriteTerms {
 	return nil
 }
 
-// The terms of one series. A caller without any right to it gets no owner, reader or model. Unless it
-// once could write the series, it gets only `is_private`, and a `next` with the refusal.
+// The terms of one series. A caller without any right to it gets only `is_private`, `gone_us`, and a
+// `next` with the refusal.
 type SeriesWriteTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether it takes no public samples.
@@ -343,7 +343,10 @@ type SeriesWriteTerms struct {
 	// With `next`: whether the series has public samples.
 	HasPublic bool `protobuf:"varint,7,opt,name=has_public,json=hasPublic,proto3" json:"has_public,omitempty"`
 	// With `next`: a private series of the twin whose name differs only in case or separators.
-	Resembles     string `protobuf:"bytes,8,opt,name=resembles,proto3" json:"resembles,omitempty"`
+	Resembles string `protobuf:"bytes,8,opt,name=resembles,proto3" json:"resembles,omitempty"`
+	// For a caller that gets no bindings: the beginning and the end of each period that is erased or
+	// has expired, ascending. Its outbox must destroy the readings that it could not deliver.
+	GoneUs        []int64 `protobuf:"varint,9,rep,packed,name=gone_us,json=goneUs,proto3" json:"gone_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -432,6 +435,13 @@ func (x *SeriesWriteTerms) GetResembles() string {
 		return x.Resembles
 	}
 	return ""
+}
+
+func (x *SeriesWriteTerms) GetGoneUs() []int64 {
+	if x != nil {
+		return x.GoneUs
+	}
+	return nil
 }
 
 // A binding, as docs/formats/protocol-3.md defines it, with its terms for the next block.
@@ -881,7 +891,7 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"\x0eTwinWriteTerms\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x19\n" +
 	"\buntil_us\x18\x02 \x01(\x03R\auntilUs\x127\n" +
-	"\x06series\x18\x03 \x03(\v2\x1f.twinledger.v1.SeriesWriteTermsR\x06series\"\xb4\x02\n" +
+	"\x06series\x18\x03 \x03(\v2\x1f.twinledger.v1.SeriesWriteTermsR\x06series\"\xcd\x02\n" +
 	"\x10SeriesWriteTerms\x12\x1d\n" +
 	"\n" +
 	"is_private\x18\x01 \x01(\bR\tisPrivate\x12\x16\n" +
@@ -894,7 +904,8 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"restricted\x12\x1d\n" +
 	"\n" +
 	"has_public\x18\a \x01(\bR\thasPublic\x12\x1c\n" +
-	"\tresembles\x18\b \x01(\tR\tresembles\"\xa3\x02\n" +
+	"\tresembles\x18\b \x01(\tR\tresembles\x12\x17\n" +
+	"\agone_us\x18\t \x03(\x03R\x06goneUs\"\xa3\x02\n" +
 	"\x11BindingWriteTerms\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\areaders\x18\x02 \x03(\tR\areaders\x12\x1b\n" +

@@ -15,7 +15,7 @@ from tests.integration.segments.writing.looking import (
     refused,
     values,
 )
-from twinledger.client import Code, Effect, LedgerError, Permission
+from twinledger.client import Code, LedgerError, Permission, Role
 from twinledger.client import operations as op
 from twinledger.client.internal.writing import Privacy
 from twinledger.client.private_series.transport import SegmentTransport
@@ -162,17 +162,32 @@ def test_a_transaction_that_the_nodes_forgot_counts_once(
     assert (status.recorded, values(clinic, twin)) == (1, [1])
 
 
-def test_a_reading_stays_aside_in_an_outbox_that_may_not_learn_of_its_erasure(
-    site, clinic, twin, path, deliver
+@pytest.mark.parametrize("end", ["erasure", "retention"])
+def test_an_outbox_that_never_had_a_right_destroys_what_it_has_set_aside(
+    site, clinic, twin, path, deliver, end
 ):
     clinic.access.revoke(twin, f"identity:{GATEWAY}", [*Permission])
-    queue(clinic, path, Reading(twin, "word", site.now, SECRET), None)
-    clinic.submit(op.bind_series(twin, ["word"], BOTH))
-    height = clinic.submit(op.erase_series(twin, ["word"])).height
-    status, stored = deliver()
-    assert [each.code for each in status.problems] == [Code.ACCESS_DENIED]
-    assert (status.rejected, SECRET.encode() in stored, clinic.linearize()) == (1, True, height)
-    reopen = op.bind_series(twin, ["word"], BOTH, reopens=True)
-    clinic.submit(op.delete_rule(twin, f"identity:{GATEWAY}", effect=Effect.REVOKE), reopen)
-    status, stored = deliver(Reading(twin, "word", site.now, "new"))
-    assert (status.discarded, SECRET.encode() in stored) == (1, False)
+    status, stored = deliver(
+        Reading(twin, "word", site.now - timedelta(3), SECRET), readers=INSURER
+    )
+    assert (status.rejected, SECRET.encode() in stored) == (1, True)
+    clinic.submit(op.bind_series(twin, ["word"], BOTH, keep_days=int(end == "retention")))
+    if end == "erasure":
+        clinic.submit(op.erase_series(twin, ["word"]))
+    status, stored = deliver(Reading(twin, "heat", site.now, 1.0), readers=INSURER)
+    assert (status.rejected, status.discarded, SECRET.encode() in stored) == (1, 1, False)
+
+
+def test_a_revoked_outbox_says_that_no_erasure_reaches_it(site, clinic, twin, path):
+    site.admit(name := "clinic/stolen", Role.OPERATOR)
+    who = {"profile": site.profile_file(name), "identity": site.identity(name)}
+    clinic.identities.revoke(name)
+
+    async def run():
+        async with Outbox(path, **who, readers=INSURER) as outbox, asyncio.timeout(60):
+            await outbox.put([Reading(twin, "word", site.now, SECRET)])
+            while not outbox.problems.open:
+                await outbox._progress.wait()
+            return outbox.problems.open[0].next_step
+
+    assert "no erasure reaches its private readings" in asyncio.run(run())
