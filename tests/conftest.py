@@ -67,8 +67,8 @@ def pytest_configure(config: pytest.Config) -> None:
     nacl.bindings.crypto_core_ed25519_is_valid_point = lru_cache(256)(is_point)
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
-    for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE"):  # the developer's own keys
-        os.environ.pop(name, None)
+    for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE", "TWINLEDGER_DEVNET"):
+        os.environ.pop(name, None)  # the developer's own keys and ledger
     # Other tests would starve a mirror's children, so the `nice` that starts them does nothing.
     os.environ["PATH"] = os.pathsep.join(
         [str(ROOT / "tests/support/mirror/programs"), *os.get_exec_path()]
