@@ -23,8 +23,8 @@ import (
 // A sample counts as a value for its series' name in both sections.
 //
 // A series can turn private at any time, and no declaration makes it public. So the question about
-// series, which is GetWriteTerms, is asked for every transaction. Without the own node it also goes to a
-// third member, since the recipient could lie.
+// series, which is GetWriteTerms, is asked for every transaction. Every answer that releases a sample
+// comes from trustedAnswer, since the recipient could lie.
 
 // A twinPath is a twin's id, and a path that begins with its section or with seriesPrefix.
 type twinPath struct{ twin, path string }
@@ -33,7 +33,6 @@ const (
 	seriesPrefix   = "telemetry/"
 	seriesAtOnce   = 500
 	seriesDepthMax = 16
-	thirdTries     = 2
 )
 
 func (p twinPath) isSeries() bool { return strings.HasPrefix(p.path, seriesPrefix) }
@@ -132,10 +131,6 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	if n.isOwn() {
 		return n, nil
 	}
-	isOrdered := func() (bool, error) { // then sending it discloses nothing
-		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]})
-		return answer.GetStatus().GetReceipt() != nil, err
-	}
 	first := slices.IndexFunc(t.values.paths, func(p twinPath) bool {
 		return slices.ContainsFunc(t.values.puts, p.meets)
 	})
@@ -144,11 +139,11 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 		private, err := l.privateAmong(ctx, n, unknown)
 		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
 		if err == nil && first < 0 && (len(t.targets) > 1 || t.values.asks) {
-			first, err = l.firstMadePrivate(ctx, cmp.Or(l.ownNode(), l.thirdNode(n), n), t)
+			first, err = l.firstMadePrivate(ctx, n, t)
 			advice = ", since its own transaction may make it private: send the samples separately"
 		}
 		if errors.Is(err, ErrNoLeader) {
-			if ordered, _ := isOrdered(); ordered {
+			if ordered, err := l.isOrdered(ctx, n, t); ordered && err == nil {
 				return n, nil
 			}
 		}
@@ -161,7 +156,7 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	} else if own := l.ownNode(); own != nil {
 		return own, nil
 	}
-	if ordered, err := isOrdered(); ordered || err != nil { // before its path turned private
+	if ordered, err := l.isOrdered(ctx, n, t); ordered || err != nil { // before its path turned private
 		return n, err
 	} else if t.expiresAtUs < l.Now().UnixMicro() { // nodes forget such an id
 		return nil, errorf(ErrExpired, "it was not sent").with(refused)
@@ -171,6 +166,18 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, advice, t.values.operations[first])
 	refusal.Fields = map[string]string{"kept_out": strconv.Itoa(t.values.operations[first])}
 	return nil, asKeptOut(refusal, t, false)
+}
+
+// isOrdered reports whether a transaction is in a block, so that sending it discloses nothing.
+func (l *Ledger) isOrdered(ctx context.Context, n *node, t *Transaction) (bool, error) {
+	hasReceipt := func(ctx context.Context, n *node) (bool, error) {
+		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]})
+		return answer.GetStatus().GetReceipt() != nil, err
+	}
+	if isClaimed, err := hasReceipt(ctx, n); !isClaimed || !slices.ContainsFunc(t.values.paths, twinPath.isSeries) {
+		return isClaimed, err
+	}
+	return trustedAnswer(ctx, l, n, hasReceipt)
 }
 
 // firstMadePrivate returns the position among the paths of a series that the transaction itself may make
@@ -216,19 +223,20 @@ func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) 
 		return -1, nil
 	}
 	request.IsPublic = strings.HasPrefix(string(body.Salt), publicSalt)
-	answer, err := n.ledger.Simulate(ctx, request)
-	if code := Code(answer.GetReceipt().GetCode()); code == ErrPropertyIsPrivate || code == ErrSeriesIsPrivate {
-		failed := min(answer.Receipt.GetFailedOperation(), uint32(len(kept)-1))
-		return max(first, slices.Index(t.values.operations, kept[failed])), nil
-	} else if code == "" && !errors.Is(err, ErrAccessDenied) {
-		return -1, err
-	}
-	// It failed earlier, or was denied. Only the protocol can still rule out a private series.
-	agreed, err := l.consortium(ctx, n)
-	if protocol, _ := canonicalInts(agreed.GetProtocol()); max(protocol["/before"], protocol["/version"]) < 3 {
-		return -1, err
-	}
-	return first, nil
+	return trustedAnswer(ctx, l, n, func(ctx context.Context, n *node) (int, error) {
+		answer, err := n.ledger.Simulate(ctx, request)
+		if code := Code(answer.GetReceipt().GetCode()); code == ErrPropertyIsPrivate || code == ErrSeriesIsPrivate {
+			failed := min(answer.Receipt.GetFailedOperation(), uint32(len(kept)-1))
+			return max(first, slices.Index(t.values.operations, kept[failed])), nil
+		} else if code == "" && !errors.Is(err, ErrAccessDenied) {
+			return -1, err
+		}
+		// It failed earlier, or was denied. Only the protocol can still rule out a private series.
+		if _, err := l.consortium(ctx, n); !l.hasProtocol3.Load() {
+			return -1, err
+		}
+		return first, nil
+	})
 }
 
 // asKeptOut turns the refusal of a transaction that would expose a value into its rejection. If
@@ -243,22 +251,6 @@ func asKeptOut(failure *Error, t *Transaction, final bool) *Error {
 		FailedOperation: proto.Uint32(uint32(index)), Fields: failure.Fields,
 	}}
 	return &Error{Code: failure.Code, Detail: failure.Detail, Fields: failure.Fields, Receipt: receipt, verdict: noEffect, final: final}
-}
-
-// ownNode returns a node of the own member, unless there is none or one has just failed to answer.
-func (l *Ledger) ownNode() *node {
-	if !hasPassed(&l.ownSparedUntil) {
-		return nil
-	}
-	return l.first((*node).isOwn)
-}
-
-// thirdNode returns a node of neither the own member nor the recipient's, unless those have just failed.
-func (l *Ledger) thirdNode(recipient *node) *node {
-	if !hasPassed(&l.thirdSparedUntil) {
-		return nil
-	}
-	return l.first(func(n *node) bool { return !n.isOwn() && n.member != recipient.member })
 }
 
 // questions lets concurrent calls share a question: one is asked while the next collects paths.
@@ -306,56 +298,41 @@ func (l *Ledger) askNext(n *node) {
 	ctx, cancel := context.WithTimeout(l.open, attemptTimeout)
 	defer cancel()
 	paths := l.public.unknown(slices.Collect(maps.Keys(q.paths))) // the last question may have had some
-	if own := l.ownNode(); own != nil {
-		if q.private, q.err = l.askPrivate(ctx, own, paths, lateAfter/2); q.err == nil || asError(q.err).final {
+	paths = slices.DeleteFunc(paths, func(p twinPath) bool { return !twinGrammar.isLegal(p.twin) })
+	series := slices.DeleteFunc(slices.Clone(paths), func(p twinPath) bool { return !p.isSeries() })
+	q.private = map[twinPath]bool{}
+	for some := range slices.Chunk(series, seriesAtOnce) {
+		if q.err = l.notePrivateSeries(ctx, n, some, q.private); q.err != nil {
 			return
 		}
-		l.ownSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
 	}
-	q.private, q.err = l.askPrivate(ctx, n, paths, 2*lateAfter)
-	series := slices.DeleteFunc(paths, func(p twinPath) bool { return !p.isSeries() })
-	if third := l.thirdNode(n); third != nil && q.err == nil {
-		for range thirdTries {
-			if private, err := l.askPrivate(ctx, third, series, lateAfter); err == nil {
-				for path, isPrivate := range private {
-					q.private[path] = q.private[path] || isPrivate
-				}
-				return
-			}
-			l.demote(third)
-			third = cmp.Or(l.thirdNode(n), third)
+	paths = slices.DeleteFunc(paths, twinPath.isSeries)
+	if own := l.ownNode(); own != nil {
+		if q.err = l.notePrivatePaths(ctx, own, paths, q.private, lateAfter/2); q.err == nil || asError(q.err).final {
+			return
 		}
-		l.thirdSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
+		own.spare()
 	}
+	q.err = l.notePrivatePaths(ctx, n, paths, q.private, 2*lateAfter)
 }
 
-// askPrivate returns the paths that are private by a node's word, after all acknowledged writes.
-func (l *Ledger) askPrivate(
-	ctx context.Context, n *node, paths []twinPath, patience time.Duration,
-) (map[twinPath]bool, error) {
+// notePrivatePaths adds the properties that are private by a node's word, after all acknowledged writes.
+func (l *Ledger) notePrivatePaths(
+	ctx context.Context, n *node, paths []twinPath, private map[twinPath]bool, patience time.Duration,
+) error {
 	limit := func(name string) int { return int(min(max(1, l.limits["/limits/max_"+name]), 1<<30)) }
-	var left, series []twinPath
+	var left []twinPath
 	var nulls [][]byte
 	for _, path := range paths {
-		if !twinGrammar.isLegal(path.twin) {
-			continue
-		} else if path.isSeries() {
-			series = append(series, path)
-		} else if name := path.legalName(limit("path_depth")); name != "" {
+		if name := path.legalName(limit("path_depth")); name != "" {
 			left, nulls = append(left, path), append(nulls, nullFor(path, name))
 		}
 	}
-	private := map[twinPath]bool{}
-	for some := range slices.Chunk(series, seriesAtOnce) {
-		if err := n.notePrivateSeries(ctx, some, private, patience); err != nil {
-			return nil, err
-		}
-	}
 	if len(left) == 0 {
-		return private, nil
+		return nil
 	}
 	if err := n.linearize(ctx, patience); err != nil {
-		return nil, err
+		return err
 	}
 	// A path takes less than 1 KiB and 300 units of work.
 	most := max(1, min(128, limit("operations"), limit("transaction_bytes")>>10, limit("block_work")/300)-1)
@@ -367,7 +344,7 @@ func (l *Ledger) askPrivate(
 		request := &pb.SimulateRequest{Operations: operations[:min(count+1, limit("operations"))]}
 		answer, err := n.ledger.Simulate(ctx, request)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if failed := answer.Receipt.GetFailedOperation(); Code(answer.Receipt.GetCode()) != ErrPropertyIsPrivate {
 			l.public.add(left[:count])
@@ -375,19 +352,15 @@ func (l *Ledger) askPrivate(
 			l.public.add(left[:failed])
 			private[left[failed]], count = true, int(failed)+1
 		} else {
-			return nil, errorf(ErrAnswerUnproven, "%s named an operation that was not asked about", n)
+			return errorf(ErrAnswerUnproven, "%s named an operation that was not asked about", n)
 		}
 		left, nulls = left[count:], nulls[count:]
 	}
-	return private, nil
+	return nil
 }
 
-// notePrivateSeries adds the series that take no public samples. A node without this method has none.
-func (n *node) notePrivateSeries(
-	ctx context.Context, series []twinPath, private map[twinPath]bool, patience time.Duration,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+// notePrivateSeries adds the series that take no public samples.
+func (l *Ledger) notePrivateSeries(ctx context.Context, recipient *node, series []twinPath, private map[twinPath]bool) error {
 	request, byTwin := &pb.GetWriteTermsRequest{}, map[string][]twinPath{}
 	for _, p := range series {
 		byTwin[p.twin] = append(byTwin[p.twin], p)
@@ -400,21 +373,32 @@ func (n *node) notePrivateSeries(
 		}
 		series, request.Twins = append(series, paths...), append(request.Twins, named)
 	}
-	answer, err := pb.NewSegmentServiceClient(n).GetWriteTerms(ctx, request)
-	if err != nil && asError(err).unknownMethod {
-		return nil
-	}
-	var terms []*pb.SeriesWriteTerms
-	for _, twin := range answer.GetTwins() {
-		terms = append(terms, twin.Series...)
-	}
-	if len(terms) != len(series) {
-		return cmp.Or[error](err, errorf(ErrAnswerUnproven, "%s answered about other series", n))
-	}
+	flags, err := trustedAnswer(ctx, l, recipient, func(ctx context.Context, n *node) (flags [seriesAtOnce]bool, _ error) {
+		answer, err := pb.NewSegmentServiceClient(n).GetWriteTerms(ctx, request)
+		if err != nil && asError(err).unknownMethod { // its release stops before protocol 3 begins
+			if l.learnProtocol(ctx, n, attemptTimeout); l.hasProtocol3.Load() {
+				return flags, n.linearize(ctx, attemptTimeout)
+			}
+			return flags, nil
+		}
+		var terms []*pb.SeriesWriteTerms
+		for _, twin := range answer.GetTwins() {
+			terms = append(terms, twin.Series...)
+		}
+		if len(terms) != len(series) {
+			return flags, cmp.Or[error](err, errorf(ErrAnswerUnproven, "%s answered about other series", n))
+		}
+		for i, each := range terms {
+			if flags[i] = each.IsPrivate; each.IsPrivate {
+				l.hasProtocol3.Store(true)
+			}
+		}
+		return flags, nil
+	})
 	for i, p := range series {
-		private[p] = terms[i].IsPrivate
+		private[p] = flags[i]
 	}
-	return nil
+	return err
 }
 
 // linearize waits until a node has executed all acknowledged writes.

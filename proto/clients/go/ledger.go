@@ -3,8 +3,8 @@
 // Start with [Connect]. Reads are not proven: they trust the node that answers.
 //
 // To read the source, start with ledger.go. A write goes through operations.go, transaction.go,
-// planning.go with fitting.go, submit.go, failover.go, disclosure.go and node.go, and through
-// stream.go if the client is busy.
+// planning.go with fitting.go, submit.go, failover.go, disclosure.go with trusted.go, and node.go,
+// and through stream.go if the client is busy.
 package twinledger
 
 import (
@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -54,9 +55,8 @@ type Ledger struct {
 	seen             atomic.Uint64 // the greatest height seen; no read returns an older state
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
-	ownSparedUntil   atomic.Int64  // Unix microseconds; set when the own member's node does not answer
-	thirdSparedUntil atomic.Int64  // likewise for the nodes that are asked in its stead
-	unplannedUntil   atomic.Int64  // the same, for questions about models
+	unplannedUntil   atomic.Int64  // likewise, when the own member's node does not answer about models
+	hasProtocol3     atomic.Bool   // whether the user or any node has said that it is agreed; it stays true
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]
 	pending          pendingModels
@@ -90,6 +90,7 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 		}
 	}
 	l.Twins, l.models.sizeMax = Twins{l}, 1024
+	l.hasProtocol3.Store(cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0")
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {
 		err = l.learnChain(ctx)
@@ -174,6 +175,9 @@ func (l *Ledger) consortium(ctx context.Context, n *node) (*pb.GetConsortiumResp
 		return nil, errorf(ErrWrongChain, "%s serves %.32x", n, answer.ChainId)
 	} else if _, ok := canonicalInts(answer.Record); !ok {
 		return nil, errorf(ErrAnswerUnproven, "%s: the consortium's record cannot be read", n)
+	}
+	if protocol, _ := canonicalInts(answer.Protocol); max(protocol["/before"], protocol["/version"]) >= 3 {
+		l.hasProtocol3.Store(true)
 	}
 	return answer, nil
 }

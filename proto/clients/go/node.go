@@ -40,8 +40,9 @@ type node struct {
 	chainID  []byte
 	reached  atomic.Uint64 // a height that it is known to have executed
 
-	stream    atomic.Pointer[stream]
-	questions questions
+	stream      atomic.Pointer[stream]
+	questions   questions
+	sparedUntil atomic.Int64 // Unix microseconds; set when it fails to say what is private
 
 	tokensMu sync.Mutex
 	tokens   map[string]token // by method

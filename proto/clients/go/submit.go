@@ -132,6 +132,9 @@ func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction, onStream 
 	if !t.mayEndKeys || failure.Code != ErrTokenRefused && failure.Code != ErrIdentityRevoked {
 		t.open.Add(-1)
 	}
+	if failure.Fields["kept_out"] != "" { // a private series has the same code as a private property
+		l.learnProtocol(ctx, n, lateAfter/2)
+	}
 	return nil, asKeptOut(failure, t, n.isOwn())
 }
 

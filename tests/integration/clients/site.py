@@ -5,6 +5,7 @@ import itertools
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from copy import copy
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ from typing import Any
 import pytest
 
 from tests.support.clients.drivers import Client, ClientError, Driver
-from tests.support.nodes.lying_node import METHODS, LyingNode
+from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Operation, Profile, Role, SyncLedger, connect, connect_sync
 from twinledger.devnet.upgrading import vote_for_newest
@@ -82,6 +83,12 @@ class ForeignNode(LyingNode):
     def _keep(self, request: bytes) -> bytes:
         self.received += request
         return request
+
+
+def profile_of(*nodes: ForeignNode) -> Profile:
+    """Returns a profile with these nodes, which is newer than any head that names the real one."""
+    records = tuple(trusting(each).nodes[0] for each in nodes)
+    return replace(trusting(nodes[0]), nodes=records, first_node=records[0].node_id, height=10**9)
 
 
 def messages(*operations: Operation) -> list[str]:

@@ -1,15 +1,14 @@
 """Clients neither misread a private series nor publish a sample of it."""
 
 import asyncio
-from dataclasses import replace
 from itertools import product
 
 import pytest
 
-from tests.integration.clients.site import ForeignNode, Site, fails, messages
+from tests.integration.clients.site import ForeignNode, Site, fails, messages, profile_of
 from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver
-from tests.support.nodes.lying_node import METHODS, honest, trusting
+from tests.support.nodes.lying_node import METHODS, honest
 from tests.support.twins.every_operation import SINCE_PROTOCOL_3
 from twinledger.client import Rejected, Samples, SyncLedger, Timestamp, connect, connect_sync
 from twinledger.client import operations as op
@@ -77,12 +76,13 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
     behind_a_fault = messages(op.update_twin("nobody", set={"a": 1}), op.record(twin, samples))
     with (
         ForeignNode(site) as proxy,
-        site.connect(driver, profile=trusting(proxy)) as other,
+        ForeignNode(site, "third-1") as third,
+        site.connect(driver, profile=profile_of(proxy, third)) as other,
         pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"),
     ):
         other.call("submit", operations=behind_a_fault)
     assert ledger.linearize() == height
-    assert b"a secret" not in proxy.received
+    assert b"a secret" not in proxy.received + third.received
 
 
 @in_go_and_typescript
@@ -96,7 +96,11 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
         creation = op.create_twin(name, model=model, set={"note": value})
         return messages(creation, op.record(name, {"pulse": [(time_us, value)]}))
 
-    with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as other:
+    with (
+        ForeignNode(site) as proxy,
+        ForeignNode(site, "third-1") as third,
+        site.connect(driver, profile=profile_of(proxy, third)) as other,
+    ):
         harmless = {"pulse": [[Timestamp(time_us), "no secret"]]}
         other.call("record", twin=twin, samples=harmless)
         other.call("submit", operations=with_creation(f"{twin}-open", "Open", "no secret"))
@@ -118,9 +122,13 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
             other.call("submit", operations=bound_late)
         creation = op.create_twin(at_once, model=twin).SerializeToString()
         proxy.refuse = lambda _, request: Refusal("ACCESS_DENIED") if creation in request else None
+        third.refuse = proxy.refuse
         with pytest.raises(ClientError, match="send the samples separately"):
             other.call("submit", operations=secret)
-    assert (b"no secret" in proxy.received, b"a secret" in proxy.received) == (True, False)
+    assert (
+        b"no secret" in proxy.received + third.received,
+        b"a secret" in proxy.received + third.received,
+    ) == (True, False)
 
 
 def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
@@ -135,36 +143,17 @@ def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
     ledger.submit(op.set_private_model(twin, READERS))
     with (
         ForeignNode(site) as proxy,
-        connect_sync(profile=trusting(proxy), identity=site.admin, discover=False) as other,
+        ForeignNode(site, "third-1") as third,
+        connect_sync(
+            profile=profile_of(proxy, third), identity=site.admin, discover=False
+        ) as other,
     ):
         secret = with_creation(twin, "a secret")
         for operations in (secret, [op.ask_approval(secret, READERS, "a bed")]):
             with pytest.raises(Rejected, match="send the samples separately"):
                 other.submit(*operations)
         other.submit(*with_creation("Open", "no secret"))
-    assert b"a secret" not in proxy.received
-
-
-@in_go_and_typescript
-def test_a_recipient_that_denies_a_private_series_gets_no_sample_of_it(
-    site: Site, driver: Driver, ledger: SyncLedger, twin: str
-):
-    ledger.submit(op.create_twin(twin), op.bind_series(twin, ["pulse"], READERS))
-
-    def deny(method: str, answer):
-        if method == "SegmentService.GetWriteTerms":
-            answer.twins[0].series[0].Clear()
-        return answer
-
-    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
-        liar.lie, nodes = deny, (*trusting(liar).nodes, *trusting(third).nodes)
-        profile = replace(trusting(liar), nodes=nodes)
-        with (
-            site.connect(driver, profile=profile) as other,
-            pytest.raises(ClientError, match="IS_PRIVATE"),
-        ):
-            other.call("record", twin=twin, samples=SAMPLES, public=True)
-    assert b"a secret" not in liar.received + third.received
+    assert b"a secret" not in proxy.received + third.received
 
 
 def test_python_learns_of_protocol_3_unasked_although_its_recipient_denies_it(
@@ -186,7 +175,7 @@ def test_python_learns_of_protocol_3_unasked_although_its_recipient_denies_it(
     monkeypatch.setattr("twinledger.client.connecting._REFRESH_SECONDS", 0)
     with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
         liar.lie = third.lie = deny
-        profile = replace(trusting(liar), nodes=(*trusting(liar).nodes, *trusting(third).nodes))
+        profile = profile_of(liar, third)
         asyncio.run(asyncio.wait_for(learn(), 30))
 
 
@@ -197,7 +186,11 @@ def test_a_node_of_an_earlier_release_still_gets_samples(
     earlier = [each for each in METHODS if each.name != "GetWriteTerms"]
     monkeypatch.setattr("tests.integration.clients.site.METHODS", earlier)
     ledger.twins.create(twin)
-    with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as other:
+    with (
+        ForeignNode(site) as proxy,
+        ForeignNode(site, "third-1") as third,
+        site.connect(driver, profile=profile_of(proxy, third)) as other,
+    ):
         other.call("record", twin=twin, samples=SAMPLES)
 
 

@@ -94,8 +94,8 @@ class Calls:
         await self.ledger.twins.answer(request, value, error=error)
         return {"name": request.name, "value": to_json(request.value)}
 
-    async def submit(self, operations: Sequence[str], certified: bool = False) -> Any:
-        return receipt_json(await self.ledger.submit(*parsed(operations), certified=certified))
+    async def submit(self, operations: Sequence[str], **options: Any) -> Any:
+        return receipt_json(await self.ledger.submit(*parsed(operations), **options))
 
     async def submit_many(self, operations: Sequence[str]) -> Any:
         """Streams one transaction for each operation; returns their receipts or errors in order."""

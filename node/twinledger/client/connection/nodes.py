@@ -388,6 +388,11 @@ class Nodes:
         return {self._members.get(address, address) for address in self.addresses}
 
     @property
+    def certified_members(self) -> set[str]:
+        """The members that have a node by the newest certified head; none without such a head."""
+        return set(self._members.values())
+
+    @property
     def needed(self) -> int:
         """How many members must agree, capped by the number that this client can ask."""
         known = len(self.owners)

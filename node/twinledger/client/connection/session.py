@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from time import monotonic
@@ -110,7 +111,7 @@ class Session:
         streams: The streams that its concurrent submissions share.
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
-        has_protocol_3: Whether a node has said that the members agreed on it.
+        has_protocol_3: Whether the user or any node has said that it is agreed. It stays true.
         needs_protocol: Whether a writer relies on that, so that a denial is renewed ahead.
         own_forwards: Whether transactions go to the own member's node first; see ``disclosure``.
         begun_series: Series, each with its twin, that are known to have public samples.
@@ -130,7 +131,9 @@ class Session:
     tasks: set[asyncio.Task[None]] = field(default_factory=set)
     """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
-    has_protocol_3: bool = False
+    has_protocol_3: bool = field(
+        default_factory=lambda: os.environ.get("TWINLEDGER_EXPECT_PROTOCOL_3", "") not in ("", "0")
+    )
     needs_protocol: bool = False
     own_forwards: bool = False
     begun_series: set[tuple[str, str]] = field(default_factory=set)
@@ -162,8 +165,12 @@ class Session:
 
     def is_own(self, endpoint: Endpoint) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""
-        owner = names.owner_of(endpoint.node_id) or self.owners.get(endpoint.address)
-        return self.identity is not None and owner == self.identity.member
+        return self.identity is not None and self.member_of(endpoint) == self.identity.member
+
+    def member_of(self, endpoint: Endpoint) -> str:
+        """Returns a node's member, or its address if that is not known."""
+        address = endpoint.address
+        return names.owner_of(endpoint.node_id) or self.owners.get(address, address)
 
     def seconds(self, timeout_seconds: float | None) -> float:
         """Returns a call's own timeout, or else the default."""

@@ -7,7 +7,7 @@ to null, so it has no value in it. A sample counts as a value for its series' na
 If the transaction is declared public, only a path that is still private counts.
 
 The own member's node is asked, since another could deny that a path is private. Only if that one
-does not answer is the recipient's word taken.
+does not answer is the recipient's word taken, and about samples it is not enough (``trusted``).
 
 Under protocol 3 a series can turn private at any time. So samples need a further question each time
 (``write_terms``), also if they are declared public. The members can also agree on that protocol at
@@ -20,7 +20,6 @@ import logging
 import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
@@ -28,6 +27,7 @@ from twinledger.client.connection.failures import (
     KeptOut,
     NotAccepted,
     NotSigned,
+    cancel_and_wait,
     end_if_cancelled,
     from_answer,
 )
@@ -55,8 +55,9 @@ from twinledger.v1 import operation_pb2, value_pb2
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.sending import write_terms
+    from twinledger.client.sending import trusted, write_terms
 else:
+    trusted = deferred("twinledger.client.sending.trusted")
     write_terms = deferred("twinledger.client.sending.write_terms")
 
 TwinPath: TypeAlias = tuple[str, str]
@@ -83,6 +84,8 @@ _PATH_WORK: Final = 600
 _OWN_SECONDS: Final = LATE_SECONDS / 2
 _OTHER_SECONDS: Final = LATE_SECONDS * 2
 """How long the own member's node, and the recipient, may take for each step of catching up."""
+_THIRD_SECONDS_MIN: Final = 0.25
+"""The least time for other members, so that a recipient cannot silence them by being slow."""
 _SPARED_SECONDS: Final = 15.0
 """How long the own member's node is not asked after it failed to answer."""
 _NULL: Final = value_pb2.Value(null_value=True)
@@ -220,7 +223,7 @@ class Disclosure:
         try:
             refusal = await self._refusal(node, values, seconds)
         except LedgerError as error:
-            if error.code is Code.NO_LEADER and await _is_ordered(node, transaction, deadline):
+            if error.code is Code.NO_LEADER and await self._is_ordered(node, transaction, deadline):
                 return node
             raise
         if refusal is None:
@@ -228,7 +231,7 @@ class Disclosure:
             return node
         if own := self._own_if_up():
             return own
-        if await _is_ordered(node, transaction, deadline):  # before its path turned private
+        if await self._is_ordered(node, transaction, deadline):  # before its path turned private
             return node
         if transaction.expires_at_us < self._session.time.now_us:  # nodes forget such an id
             raise NotAccepted(Code.EXPIRED, "it was not sent")
@@ -269,6 +272,7 @@ class Disclosure:
 
     def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
+        self._session.has_protocol_3 |= error.code is Code.SERIES_IS_PRIVATE
         if isinstance(error, NotAccepted) and kept_out_operation(error) is not None:
             return KeptOut.of(error, transaction_id, is_final=self._session.is_own(node.endpoint))
         return error
@@ -278,6 +282,26 @@ class Disclosure:
         if self._public:
             for twin_id, _ in PlainValues.of(transaction).paths:
                 self._public.forget(twin_id)
+
+    async def _is_ordered(
+        self, node: RemoteNode, transaction: SignedTransaction, deadline: Deadline
+    ) -> bool:
+        """Returns whether a transaction is in a block, so that sending it discloses nothing."""
+        session, request = self._session, pb.GetTransactionRequest(transaction_id=transaction.id)
+
+        async def has_receipt(asked: RemoteNode, seconds: float) -> bool:
+            answer = await asked.ledger.GetTransaction(request, timeout=seconds)
+            return answer.status.HasField("receipt")
+
+        is_claimed = await has_receipt(node, deadline.remaining)
+        if not (is_claimed and PlainValues.of(transaction).series):
+            return is_claimed
+        if not session.has_protocol_3:
+            await self._ask_others_for_protocol(node, deadline.remaining)
+        if not session.has_protocol_3:
+            return True
+        seconds = deadline.remaining
+        return (await trusted.trusted_answers(session, has_receipt, bool.to_bytes, seconds))[0]
 
     async def _refusal(
         self, node: RemoteNode, values: PlainValues, seconds: float
@@ -353,7 +377,19 @@ class Disclosure:
                 raise
             except LedgerError:
                 self._own_spared_until = time.monotonic() + _SPARED_SECONDS
-        return await self._ask(node, paths, deadline, _OTHER_SECONDS)
+        asking = self._ask(node, paths, deadline, _OTHER_SECONDS)
+        if _PROTOCOL not in paths:
+            return await asking
+        others = self._ask_others_for_protocol(node, deadline.remaining)
+        return (await asyncio.gather(asking, others))[0]
+
+    async def _ask_others_for_protocol(self, recipient: RemoteNode, seconds: float) -> None:
+        seconds = min(LATE_SECONDS, max(_THIRD_SECONDS_MIN, seconds / 5))
+        await trusted.ask_besides(
+            self._session,
+            recipient,
+            lambda node: self._ask_protocol(node, Deadline(seconds), seconds, catches_up=False),
+        )
 
     def _own_node(self) -> RemoteNode | None:
         """Returns a node of the own member, unless there is none or one has just failed."""
@@ -380,6 +416,7 @@ class Disclosure:
         try:
             if _PROTOCOL in questions:
                 await self._ask_protocol(node, deadline, step_seconds, catches_up=bool(left))
+                self._session.forward_through(node.endpoint)
             else:
                 height = await _read_height(node, min(step_seconds, deadline.remaining))
                 await _reach(node, height, min(step_seconds, deadline.remaining))
@@ -406,16 +443,24 @@ class Disclosure:
         self, node: RemoteNode, deadline: Deadline, step_seconds: float, *, catches_up: bool
     ) -> None:
         """Notes the protocol after all acknowledged writes; in one round trip, unless it lags."""
-        ask = partial(node.consortium.GetConsortium, GetConsortiumRequest())
-        seconds = min(step_seconds, deadline.remaining)
-        height, agreed = await asyncio.gather(_read_height(node, seconds), ask(timeout=seconds))
-        is_behind = agreed.height + 1 < height  # no protocol begins in the block that decides it
+
+        async def ask() -> int:
+            timeout = min(step_seconds, deadline.remaining)
+            agreed = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=timeout)
+            self._session.note_protocol(agreed.protocol, is_believed=False)
+            return agreed.height
+
+        # A leader can withhold the height, which must not cut short the other answer.
+        newest = asyncio.create_task(_read_height(node, min(step_seconds, deadline.remaining)))
+        try:
+            executed, height = await ask(), await newest
+        finally:
+            await cancel_and_wait(newest)
+        is_behind = executed + 1 < height  # no protocol begins in the block that decides it
         if is_behind or catches_up:
             await _reach(node, height, min(step_seconds, deadline.remaining))
         if is_behind:
-            agreed = await ask(timeout=min(step_seconds, deadline.remaining))
-        self._session.note_protocol(agreed.protocol, is_believed=False)
-        self._session.forward_through(node.endpoint)
+            await ask()
 
     def _null_for(self, twin_id: str, path: str) -> bytes | None:
         """Returns the operation that sets a path to null; None if no twin can have its beginning.
@@ -456,10 +501,3 @@ def _as_properties(path: str) -> list[str]:
     if path.startswith(SERIES):
         return [f"{each}/{path.removeprefix(SERIES)}" for each in Section]
     return [path]
-
-
-async def _is_ordered(node: RemoteNode, transaction: SignedTransaction, deadline: Deadline) -> bool:
-    """Returns whether a node has a transaction in a block, so that sending it discloses nothing."""
-    request = pb.GetTransactionRequest(transaction_id=transaction.id)
-    answer = await node.ledger.GetTransaction(request, timeout=deadline.remaining)
-    return answer.status.HasField("receipt")

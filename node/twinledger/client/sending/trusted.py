@@ -2,6 +2,9 @@
 
 A proof would have to wait for certification, and a writer may lack the right to one. So an answer
 is the word of the own member's node, or else of so many members that one of them is honest.
+
+A ledger before protocol 3 must stay usable through a single node. So fewer members are enough to
+deny that protocol, if no more answer and nobody has ever told this client of it.
 """
 
 import asyncio
@@ -16,14 +19,19 @@ from twinledger.client.connection.failures import (
     end_if_cancelled,
     from_answer,
 )
-from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
+from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 
 _Answer = TypeVar("_Answer")
 
 _OF_ONE_NODE: Final = RETRYABLE | {Code.NOT_A_READER}
+_TOO_FEW: Final = (
+    "too few members' nodes agree on who may get the samples;"
+    " this client needs your member's node, or those of several others"
+)
 _SPARED_SECONDS: Final = 15.0
 """How long a node that has failed is asked last."""
 
@@ -52,13 +60,41 @@ async def ask_protocol(session: Session) -> RemoteNode | None:
     return None
 
 
+async def ask_besides(
+    session: Session, recipient: RemoteNode, call: Callable[[RemoteNode], Awaitable[None]]
+) -> None:
+    """Calls as many members as must agree with a recipient, and all others if one of them fails.
+
+    Nodes that have just failed are left out.
+    """
+    answered, enough = {session.member_of(recipient.endpoint)}, _enough_members(session)
+
+    async def ask(node: RemoteNode) -> None:
+        try:
+            await call(node)
+            answered.add(session.member_of(node.endpoint))
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            _failure(session, node, error)
+
+    nodes = [
+        each
+        for each in _in_order(session)
+        if session.member_of(each.endpoint) not in answered
+        and session.spared.get(each.endpoint, 0.0) <= time.monotonic()
+    ]
+    for group in (nodes[: enough - 1], nodes[enough - 1 :]):
+        if len(answered) < enough:
+            await asyncio.gather(*map(ask, group))
+
+
 async def trusted_answers(
     session: Session,
     call: Callable[[RemoteNode, float], Awaitable[_Answer]],
     substance: Callable[[_Answer], bytes],
     seconds: float | None,
+    members: int | None = None,
 ) -> list[_Answer]:
-    """Returns the own member's answer, or those of enough members with the same substance."""
+    """Returns the own member's answer, or those of enough `members` with the same substance."""
     deadline, pauses = Deadline(session.seconds(seconds)), Pauses(session.nodes)
     while True:
         votes: dict[bytes, dict[str, _Answer]] = {}
@@ -74,16 +110,23 @@ async def trusted_answers(
             if session.is_own(node.endpoint):
                 return [answer]
             alike = votes.setdefault(substance(answer), {})
-            alike[session.nodes.owner(node)] = answer
-            if len(alike) >= session.nodes.needed:
+            alike[session.member_of(node.endpoint)] = answer
+            if len(alike) >= (members or _enough_members(session)):
                 return [*alike.values()]
         if not failures or (votes and failures[0].code is not Code.NOT_A_READER):
-            detail = "too few members' nodes agree on who may get the samples"
-            failures.insert(0, LedgerError(Code.CONNECTION_LOST, detail))
+            failures.insert(0, LedgerError(Code.CONNECTION_LOST, _TOO_FEW))
         pause_seconds = pauses.next(failures[0])
         if RETRYABLE.isdisjoint(it.code for it in failures) or pause_seconds >= deadline.remaining:
             raise failures[0]
         await asyncio.sleep(pause_seconds)
+
+
+def _enough_members(session: Session) -> int:
+    """Returns how many other members must agree, however few this client may ask."""
+    by_ledger = session.nodes.certified_members or set(session.owners.values())
+    nodes = session.profile.nodes if session.profile else ()
+    count = len(by_ledger | {names.owner_of(each.node_id) for each in nodes})
+    return needed(count if by_ledger else max(2, count))
 
 
 def _in_order(session: Session) -> list[RemoteNode]:

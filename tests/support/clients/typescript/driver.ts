@@ -68,8 +68,10 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
     }
     throw new Error("the requests have ended");
   },
-  submit: (ledger, { operations, certified }) =>
-    ledger.submit(operations.map(parsed), { certified }).then(receiptJson),
+  async submit(ledger, request) {
+    const options = { certified: request.certified, ...timeout(request) };
+    return receiptJson(await ledger.submit(request.operations.map(parsed), options));
+  },
   async submit_many(ledger, { operations }) {
     const results = [];
     for await (const { position, receipt, error } of ledger.submitMany(operations.map(parsed))) {

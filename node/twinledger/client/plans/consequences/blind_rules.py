@@ -60,6 +60,7 @@ async def _ask(
         lambda node, timeout: node.segments.FindBlindRules(request, timeout=timeout),
         pb.FindBlindRulesResponse.SerializeToString,
         seconds,
+        members=session.nodes.needed,  # this answer releases no sample
     )
     return answers[0]
 

@@ -10,7 +10,7 @@
  * series, which is GetWriteTerms, is asked for every transaction.
  *
  * The own member's node is asked, since another could deny that a path is private. If that one does
- * not answer, the recipient is asked, and about series a third member too.
+ * not answer, the recipient is asked, and about samples its word is not enough (trusted.ts).
  */
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -18,12 +18,10 @@ import { fromHex } from "../core/bytes.js";
 import { Timestamp } from "../core/canonical.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
-import { ConsortiumService } from "../v1/consortium_service_pb.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
 import { SegmentService } from "../v1/segment_service_pb.js";
 import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
-import { fields, int, stored } from "../verify/shapes.js";
 import { ATTEMPT_MS, LATE_MS } from "./attempts.js";
 import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected, UnknownMethod } from "./failures.js";
 import { Limit } from "./limit.js";
@@ -31,18 +29,16 @@ import type { RemoteNode } from "./nodes.js";
 import { isPublic, overlap, type Twin } from "./records.js";
 import type { Session } from "./session.js";
 import { type OperationInput, PUBLIC_SALT, type SignedTransaction } from "./signing.js";
+import { learnProtocol, ownNode, SPARED_MS, trustedAnswer } from "./trusted.js";
 
 const { getHead, getReadHeight, getTransaction, simulate } = LedgerService.method;
 
 const PATHS_AT_ONCE = 128;
 const SERIES_AT_ONCE = 500;
 const SERIES_DEPTH_MAX = 16;
-const THIRD_TRIES = 2;
 /** More than the longest path takes in a question, in bytes and in work. */
 const PATH_BYTES = 1024n;
 const PATH_WORK = 300n;
-/** How long the own member's node is not asked after it failed to answer. */
-export const SPARED_MS = 15_000;
 /** How long an answer counts. A public property can be deleted, and turn private. */
 const KEPT_MS = 60_000;
 const KEPT_PATHS_MAX = 200_000;
@@ -147,8 +143,6 @@ export class Disclosure {
   /** By twin: the paths that are not private, and until when that counts. */
   readonly #public = new Map<string, { until: number; paths: Set<string> }>();
   #additions = 0;
-  #ownSparedUntil = 0;
-  #thirdSparedUntil = 0;
   /** For each recipient the question that has not begun, which concurrent calls join. */
   readonly #next = new Map<RemoteNode, { paths: Set<string>; answer: Promise<Set<string>> }>();
 
@@ -168,23 +162,28 @@ export class Disclosure {
     const isDeclared = PUBLIC_SALT.every((byte, index) => body.salt[index] === byte);
     const values = new PlainValues(body.operations, isDeclared);
     for (const twinId of values.deleted) this.#public.delete(twinId);
+    // A transaction that is in a block discloses nothing.
+    const isOrdered = async () => {
+      const ask = (asked: RemoteNode, each: Limit) => hasReceipt(asked, transaction, each);
+      if (!(await ask(node, limit))) return false;
+      return values.series.size === 0 || trustedAnswer(this.session, node, limit, ask);
+    };
     let hidden: string | undefined;
     let advice = "";
     try {
       hidden = values.put ?? (await this.#firstPrivate(node, values, limit));
       if (hidden === undefined) {
-        const asked = this.#ownNode() ?? this.#thirdNode(node) ?? node;
-        hidden = await firstMadePrivate(asked, body.operations, isDeclared, limit);
+        hidden = await firstMadePrivate(this.session, node, body.operations, isDeclared, limit);
         advice = ", since its own transaction may make it private: send the samples separately";
       }
     } catch (error) {
-      if (hasCode(error, "NO_LEADER") && (await isOrdered(node, transaction, limit))) return node;
+      if (hasCode(error, "NO_LEADER") && (await isOrdered())) return node;
       throw error;
     }
     if (hidden === undefined) return node;
-    const own = this.#ownNode();
+    const own = ownNode(this.session);
     if (own) return own;
-    if (await isOrdered(node, transaction, limit)) return node; // before its path turned private
+    if (await isOrdered()) return node; // before its path turned private
     // Nodes forget the id of an expired transaction, so it may have been ordered all the same.
     if (body.expiresAtUs < this.session.nowUs) throw new NotAccepted("EXPIRED", "it was not sent");
     const detail = `${excerpt(hidden)} was not sent${advice}`;
@@ -192,8 +191,10 @@ export class Disclosure {
   }
 
   /** Returns a node's error for a transaction, as `Rejected` if it has kept a value out. */
-  failure(error: unknown, transaction: SignedTransaction, node: RemoteNode): unknown {
+  async failure(error: unknown, transaction: SignedTransaction, node: RemoteNode, limit: Limit) {
     if (!(error instanceof NotAccepted && error.fields.kept_out)) return error;
+    // A private series has the same code as a private property.
+    await learnProtocol(this.session, node, limit.atMost(LATE_MS / 2)).catch(() => {});
     const kind = node.isOwn ? KeptOut : Rejected;
     return new kind(error.code, error.detail, keptOutReceipt(transaction), error.fields);
   }
@@ -240,39 +241,21 @@ export class Disclosure {
 
   async #askNext(node: RemoteNode, paths: Set<string>): Promise<Set<string>> {
     this.#next.delete(node);
-    const [own, limit] = [this.#ownNode(), new Limit(ATTEMPT_MS)];
-    try {
-      if (own) return await this.#ask(own, paths, limit, LATE_MS / 2);
-    } catch (error) {
-      if (error instanceof NotSigned) throw error;
-      this.#ownSparedUntil = performance.now() + SPARED_MS;
-    }
-    const hidden = await this.#ask(node, paths, limit, LATE_MS * 2);
-    for (let tries = 1; tries <= THIRD_TRIES; tries++) {
-      const third = this.#thirdNode(node);
-      if (!third) break;
+    const limit = new Limit(ATTEMPT_MS);
+    const series = await privateSeries(this.session, node, paths, limit);
+    const own = ownNode(this.session);
+    if (own) {
       try {
-        return new Set([...hidden, ...(await privateSeries(third, paths, limit, LATE_MS))]);
+        return new Set([...series, ...(await this.#ask(own, paths, limit, LATE_MS / 2))]);
       } catch (error) {
         if (error instanceof NotSigned) throw error;
-        this.session.nodes.demote(third);
-        if (tries === THIRD_TRIES) this.#thirdSparedUntil = performance.now() + SPARED_MS;
+        own.sparedUntil = performance.now() + SPARED_MS;
       }
     }
-    return hidden;
+    return new Set([...series, ...(await this.#ask(node, paths, limit, LATE_MS * 2))]);
   }
 
-  #thirdNode(recipient: RemoteNode): RemoteNode | undefined {
-    if (performance.now() < this.#thirdSparedUntil) return undefined;
-    return this.session.nodes.first((node) => !node.isOwn && node.member !== recipient.member);
-  }
-
-  #ownNode(): RemoteNode | undefined {
-    if (performance.now() < this.#ownSparedUntil) return undefined;
-    return this.session.nodes.first((node) => node.isOwn);
-  }
-
-  /** Returns the paths that are private by a node's word, after all acknowledged writes. */
+  /** Returns the properties that are private by a node's word, after all acknowledged writes. */
   async #ask(
     node: RemoteNode,
     paths: Set<string>,
@@ -287,7 +270,7 @@ export class Disclosure {
     ];
     const most = Math.max(1, Math.floor(Math.min(PATHS_AT_ONCE, ...room.map(Number))) - 1);
     const left = [...paths].flatMap((path) => questionFor(path, Number(limits.max_path_depth)));
-    const hidden = await privateSeries(node, paths, limit, stepMs);
+    const hidden = new Set<string>();
     if (left.length) await linearize(node, limit, stepMs);
     while (left[0]) {
       const asked = left.slice(0, most);
@@ -308,7 +291,12 @@ export class Disclosure {
 }
 
 /** Returns the series among some paths that take no public samples. */
-async function privateSeries(node: RemoteNode, paths: Set<string>, limit: Limit, stepMs: number) {
+async function privateSeries(
+  session: Session,
+  recipient: RemoteNode,
+  paths: Set<string>,
+  limit: Limit,
+) {
   const left = [...paths]
     .map((each) => legalParts(each, SERIES_DEPTH_MAX))
     .filter((it) => it.section === "telemetry");
@@ -320,14 +308,22 @@ async function privateSeries(node: RemoteNode, paths: Set<string>, limit: Limit,
       if (twins.at(-1)?.twinId !== twinId) twins.push({ twinId, series: [] });
       twins.at(-1)?.series.push(name || "_"); // a private model covers any name
     }
-    const answer = await node
-      .call(SegmentService.method.getWriteTerms, { twins }, limit.atMost(stepMs))
-      .catch((error) => (error instanceof UnknownMethod ? undefined : Promise.reject(error)));
-    if (!answer) break; // its release has no private series
-    const terms = answer.twins.flatMap((each) => each.series);
-    if (terms.length !== asked.length)
-      fail("ANSWER_UNPROVEN", `${node.address} answered about other series`);
-    for (const [index, { path }] of asked.entries()) if (terms[index]?.isPrivate) hidden.add(path);
+    const flags = await trustedAnswer(session, recipient, limit, async (node, each) => {
+      const answer = await node
+        .call(SegmentService.method.getWriteTerms, { twins }, each)
+        .catch((error) => (error instanceof UnknownMethod ? undefined : Promise.reject(error)));
+      if (!answer) {
+        // Its release stops before protocol 3 begins.
+        if (await learnProtocol(session, node, each)) await linearize(node, each);
+        return asked.map(() => false);
+      }
+      const terms = answer.twins.flatMap((twin) => twin.series);
+      if (terms.length !== asked.length)
+        fail("ANSWER_UNPROVEN", `${node.address} answered about other series`);
+      session.hasProtocol3 ||= terms.some((it) => it.isPrivate);
+      return terms.map((it) => it.isPrivate);
+    });
+    for (const [index, { path }] of asked.entries()) if (flags[index]) hidden.add(path);
   }
   return hidden;
 }
@@ -337,7 +333,8 @@ async function privateSeries(node: RemoteNode, paths: Set<string>, limit: Limit,
  * that could, without their values, and a zero for each batch.
  */
 async function firstMadePrivate(
-  node: RemoteNode,
+  session: Session,
+  recipient: RemoteNode,
   original: readonly Operation[],
   isDeclared: boolean,
   limit: Limit,
@@ -357,22 +354,17 @@ async function firstMadePrivate(
     const batches = kind.value.batches.map(({ series }) => ({ series, timesUs: [1n], ints: [0n] }));
     return encode({ kind: { case: "record", value: { twinId: kind.value.twinId, batches } } });
   });
-  const receipt = await node.call(simulate, { operations, isPublic: isDeclared }, limit).then(
-    (answer) => answer.receipt,
-    // It may write what it may not simulate.
-    (error) => (hasCode(error, "ACCESS_DENIED") ? undefined : Promise.reject(error)),
-  );
-  // If it failed earlier, or was denied, only the protocol can still rule out a private series.
-  if (receipt?.code === "" || !(await hasProtocol3(node, limit))) return undefined;
-  const failed = kept.slice(receipt?.failedOperation).find((kind) => kind.case === "record");
-  return failed ? `${failed.value.twinId}/telemetry` : "telemetry";
-}
-
-async function hasProtocol3(node: RemoteNode, limit: Limit): Promise<boolean> {
-  const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
-  if (protocol.length === 0) return false;
-  const { before, version } = stored(protocol, fields({ before: int, version: int }), "a protocol");
-  return before >= 3 || version >= 3;
+  return trustedAnswer(session, recipient, limit, async (node, each) => {
+    const receipt = await node.call(simulate, { operations, isPublic: isDeclared }, each).then(
+      (answer) => answer.receipt,
+      // It may write what it may not simulate.
+      (error) => (hasCode(error, "ACCESS_DENIED") ? undefined : Promise.reject(error)),
+    );
+    // If it failed earlier, or was denied, only the protocol can still rule out a private series.
+    if (receipt?.code === "" || !(await learnProtocol(session, node, each))) return undefined;
+    const failed = kept.slice(receipt?.failedOperation).find((kind) => kind.case === "record");
+    return failed ? `${failed.value.twinId}/telemetry` : "telemetry";
+  });
 }
 
 /** Splits a path. One that is invalid or too deep may lie below a private one, so it is cut short. */
@@ -415,8 +407,7 @@ export function bodyOf(transaction: SignedTransaction) {
   return fromBinary(TransactionBodySchema, body);
 }
 
-/** Returns whether a node has a transaction in a block, so that sending it discloses nothing. */
-async function isOrdered(
+async function hasReceipt(
   node: RemoteNode,
   transaction: SignedTransaction,
   limit: Limit,

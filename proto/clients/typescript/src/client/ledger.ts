@@ -113,10 +113,15 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
 
 function checkChain(session: Session, limit: Limit): Promise<void> {
   return session.ask(limit, async (node, each) => {
-    const { chainId, record } = await node.call(ConsortiumService.method.getConsortium, {}, each);
+    const { chainId, record, protocol } = await node.call(
+      ConsortiumService.method.getConsortium,
+      {},
+      each,
+    );
     if (!equal(chainId, node.caller.chainId))
       fail("WRONG_CHAIN", `${node.address} serves ${toHex(chainId.subarray(0, 32))}`);
     session.limits ??= decodeConsortium(record).limits;
+    session.noteProtocol(protocol);
   });
 }
 

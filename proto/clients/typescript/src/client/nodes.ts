@@ -114,6 +114,8 @@ export class RemoteNode {
   readonly member: string;
   /** The height that it is known to have executed. */
   reached = 0;
+  /** Until when it is avoided, after it failed to say what is private. */
+  sparedUntil = 0;
   #client: grpc.Client | undefined;
   readonly #closed = new Cancellation();
   readonly #calls = new Set<grpc.Call>();
@@ -126,7 +128,7 @@ export class RemoteNode {
     readonly certificate: Buffer | undefined,
     readonly caller: Caller,
   ) {
-    this.member = id.replace(/-[^-]*$/, "");
+    this.member = memberOf(id);
   }
 
   /** Whether it belongs to the caller's own member. */
@@ -282,6 +284,10 @@ function readCertificate(der: Buffer, nodeId: string): { pem: string; hostName: 
   throw new NotReached(`the certificate of ${nodeId} is not valid`);
 }
 
+function memberOf(nodeId: string): string {
+  return nodeId.replace(/-[^-]*$/, "");
+}
+
 function pathOf(method: DescMethod): string {
   return `/${method.parent.typeName}/${method.name}`;
 }
@@ -309,6 +315,8 @@ export class Nodes {
   #order: RemoteNode[] = [];
   /** The size of the consortium, of which this client may know only a part. */
   #memberCount = 0;
+  /** How many members have a node. Only a certified head can show that it is just one. */
+  #membersWithNodes: number;
   /** The only nodes that may be asked, if any. They keep their addresses, which may be tunnels. */
   readonly #only: readonly TrustedNode[] | undefined;
   /** Aborts, with BAD_REQUEST as its reason, when the client is closed. */
@@ -323,6 +331,7 @@ export class Nodes {
   ) {
     this.caller = { identity, chainId: profile.chainId };
     const ids = profile.nodes.map((node) => node.id);
+    this.#membersWithNodes = Math.max(2, new Set(ids.map(memberOf)).size);
     const named = names.map(
       (name) =>
         profile.nodes.find((node) => name === node.id || name === node.address)?.id ??
@@ -357,6 +366,11 @@ export class Nodes {
     return Math.min(members, Math.max(2, faulty + 1));
   }
 
+  /** How many must agree before a sample is sent, however few this client can ask. */
+  get neededForSamples(): number {
+    return Math.min(this.#membersWithNodes, Math.max(2, Math.ceil(this.#membersWithNodes / 3)));
+  }
+
   /** Returns the first node that passes a test. Throws BAD_REQUEST if the client is closed. */
   first(test: (node: RemoteNode) => boolean): RemoteNode | undefined {
     this.closed.throwIfAborted();
@@ -368,6 +382,8 @@ export class Nodes {
     this.#memberCount = members.length;
     if (height < this.profile.height || this.isClosed) return;
     const nodes = members.flatMap((member) => member.nodes);
+    const ids = [...nodes, ...this.profile.nodes].map((node) => node.id);
+    this.#membersWithNodes = new Set(ids.map(memberOf)).size;
     this.#follow(
       nodes.map(({ id, clientAddress: address, certificates }) => ({
         id,

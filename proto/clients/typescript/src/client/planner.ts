@@ -20,7 +20,7 @@ import { TransactionBodySchema } from "../v1/transaction_pb.js";
 import { TwinService } from "../v1/twin_service_pb.js";
 import type { Value } from "../v1/value_pb.js";
 import { type Attempt, LATE_MS } from "./attempts.js";
-import { linearize, SPARED_MS } from "./disclosure.js";
+import { linearize } from "./disclosure.js";
 import { type Rejected, rejectionOf } from "./failures.js";
 import { ValueType } from "./fitting.js";
 import { Limit } from "./limit.js";
@@ -28,6 +28,7 @@ import type { RemoteNode } from "./nodes.js";
 import { receiptOf } from "./records.js";
 import type { Session } from "./session.js";
 import type { Deliveries, Draft, ModelChange } from "./signing.js";
+import { SPARED_MS } from "./trusted.js";
 
 const TWINS_MAX = 200_000;
 const MODELS_MAX = 256;

@@ -167,7 +167,7 @@ export class Sender {
         const isFull = error instanceof NotAccepted && hasCode(error, "POOL_FULL", "RATE_LIMITED");
         const pause = isFull ? Math.max(error.retryAfterUs / 1000, SEND_AGAIN_MS_MIN) : 0;
         if (!oneOfMany || !isFull || pause >= limit.remainingMs) {
-          throw this.#disclosure.failure(error, transaction, node);
+          throw await this.#disclosure.failure(error, transaction, node, limit);
         }
         await sleep(pause, limit.signal);
       }

@@ -4,6 +4,7 @@ import { setMaxListeners } from "node:events";
 import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import type { Consortium } from "../verify/result.js";
+import { fields, int, stored } from "../verify/shapes.js";
 import { type Attempt, Attempts, LATE_MS, warn } from "./attempts.js";
 import { hasCode } from "./failures.js";
 import { type CallOptions, checkOptions, Limit, positive } from "./limit.js";
@@ -14,6 +15,8 @@ const { getHead, getReadHeight } = LedgerService.method;
 export class Session {
   /** Those at the newest certified head or, without one, as a node reports them. */
   limits: Consortium["limits"] | undefined;
+  /** Whether the user or any node has said that it is agreed. It stays true. */
+  hasProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
   /** The time of the newest certified block. */
   #blockTimeUs = 0n;
   /** A height that certainly exists. */
@@ -53,6 +56,13 @@ export class Session {
     [this.limits, this.#blockTimeUs] = [limits, timeUs];
     this.#provenHeight = Math.max(this.#provenHeight, height);
     this.nodes.adopt(height, members);
+  }
+
+  /** Takes a node's record of the protocol. */
+  noteProtocol(record: Uint8Array): void {
+    if (record.length === 0) return;
+    const { before, version } = stored(record, fields({ before: int, version: int }), "a protocol");
+    this.hasProtocol3 ||= before >= 3 || version >= 3;
   }
 
   /** Records that a node has executed a height, and that this client saw it. */
