@@ -13,6 +13,11 @@ from pyarrow import parquet
 from tests.support.execution.chain import START_US as T
 from tests.support.execution.protocol_3 import THEM
 from tests.support.ledger.refusals import refused
+from tests.unit.mirror.lake.looking import (
+    omitted,
+    on_disk,
+    totals,
+)
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -23,22 +28,6 @@ from twinledger.mirror.lake.report import read_report, warnings_of
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.leaves import Leaf
 from twinledger.twins.series.corrections import SampleChange
-
-
-def totals(kept, *days):
-    with kept.snapshot() as it:
-        return it.rows(f"SELECT samples, sum, number FROM {it.totals(None, *days)} ORDER BY slot")
-
-
-def omitted(kept, site, *slots):
-    with kept.snapshot() as it:
-        return [
-            (each.segment, each.code) for _, each in it.omissions(site.at.collection, slots or None)
-        ]
-
-
-def on_disk(kept):
-    return str([parquet.ParquetFile(it).read().to_pylist() for it in kept.lake.folder.glob("*/*")])
 
 
 @pytest.mark.usefixtures("database_url")

@@ -7,8 +7,7 @@ import pytest
 
 from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
-from tests.unit.mirror.lake.test_lake_intake import omitted, on_disk, totals
-from tests.unit.mirror.lake.test_lake_seals import CONFIRMED, answers, forge
+from tests.unit.mirror.lake.looking import CONFIRMED, answers, forge, omitted, on_disk, totals
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US

@@ -1,35 +1,20 @@
 """When mirrors seal, what they answer, and what they take from a seal."""
 
-from hashlib import sha256
-
 import pytest
 
 from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
-from tests.support.execution.protocol_3 import THEM, next_seal
+from tests.support.execution.protocol_3 import THEM
+from tests.unit.mirror.lake.looking import CONFIRMED, DISPUTED, OPEN, answers, forge
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.lake.keeping import keeper, sealing
 from twinledger.mirror.lake.report import warnings_of
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.segments.files import SEAL, SegmentFile, pack
+from twinledger.segments.files import SEAL, SegmentFile
 from twinledger.segments.leaves import Leaf, Omission
-from twinledger.segments.merging import seal_leaves
 from twinledger.twins.series.corrections import SampleChange
-
-CONFIRMED, DISPUTED, OPEN = (("maker/admin",), ()), ((), ("maker/admin",)), ((), ())
-
-
-def answers(site):
-    return site.seals[-1].confirmed, site.seals[-1].disputed
-
-
-def forge(site, hours, omissions=(), cut=0, **fields):
-    packed, raw = pack(seal_leaves(hours, omissions), SEAL)
-    site.raw[packed.root] = raw = raw[cut:]
-    fields |= {"root": packed.root, "file": sha256(raw).digest()}
-    site.run(next_seal(site.mirrored.chain, *site.at, **fields))
 
 
 def test_a_day_is_sealed_once_it_is_over_and_again_after_a_late_segment(site, owner):
