@@ -1,6 +1,6 @@
 """Brings what an earlier release stored to the current format, one version at a time.
 
-The data folder, the mirror's database and the outbox each have a `Format` that lists their
+The data folder, the mirror's database and lake, and the outbox each have a `Format` with their
 migrations, and a transaction of their own. A migration and the new version number take effect
 together or not at all. So after a kill or on a full disk the store is whole in one of its versions,
 and the next start goes on from there.

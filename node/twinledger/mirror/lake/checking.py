@@ -7,6 +7,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
 from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.lake.holding import is_on_chain
 from twinledger.mirror.lake.integrity import is_intact
 from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
 from twinledger.twins.private.days import find_day
@@ -40,6 +41,7 @@ def _has_its_entries(database: Database, folder: Path, at: DayId) -> bool:
     with closing(Manifest(folder)) as manifest, database.reading(None) as connection:
         row, record = manifest.day(at), find_day(StoredState(connection), *at)
         is_current = record is not None and record.segments == row.segments
+        is_current &= is_on_chain(connection, manifest.head)  # a recovery is no damage
         with suppress(LedgerError):
             digest = manifest.digest(at, row.segments)
             return digest == (record.digest if record and is_current else row.digest or digest)

@@ -11,24 +11,23 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from twinledger.files.migration import Format, Migration, Progress
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error
 from twinledger.segments.leaves import Omission
-from twinledger.twins.private.days import SegmentEntry, chain_links
+from twinledger.twins.private.days import Seal, SegmentEntry, chain_links
 
 FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"
-VERSION: Final = 1
 MISSING: Final = Code.CONTENT_UNAVAILABLE.value
 UNDONE: Final = "ERASURE_UNDONE"
 """The code of an omission that stands for a slot's whole day, whose erasure a recovery has lost."""
-LOST_SEAL: Final = -1
-"""The `source_seal` of a day that no seal on the ledger is known to have, after a recovery."""
 SUMMARIZED: Final = 1 << 31
 """Set in the hours of an omission that stands for many, with samples that count between them."""
 OF_DAY: Final = "collection = ? AND day = ?"
 
-_TABLES: Final = f"""
+_TABLES: Final = """
 BEGIN;
 CREATE TABLE lake (version, height, block_height, block_hash, member);
 INSERT INTO lake VALUES (0, 0, 0, '', '');
@@ -54,9 +53,25 @@ CREATE TABLE files (
 CREATE INDEX files_by_day ON files (kind, day, collection, last_slot, first_slot);
 CREATE INDEX files_by_height ON files (kind, last_height);
 CREATE INDEX files_to_sum ON files (kind, day) WHERE NOT is_summed;
-PRAGMA user_version = {VERSION};
+CREATE TABLE loans (
+    collection, day, seal, root, is_foreign, first_segment, last_segment, first_key, last_key
+);
+CREATE INDEX loans_by_day ON loans (collection, day);
+PRAGMA user_version = 2;
 COMMIT;
 """
+_LOANS_OF_VERSION_1: Final = f"""SELECT collection, day, source_seal AS seal, x'' AS root,
+    is_foreign, 1 AS first_segment, segments AS last_segment, 0 AS first_key, {INT_MAX} AS last_key
+    FROM days WHERE source_seal"""
+
+
+def _add_loans(database: sqlite3.Connection, _progress: Progress) -> None:
+    database.execute(f"CREATE TABLE loans AS {_LOANS_OF_VERSION_1}")
+    database.execute("CREATE INDEX loans_by_day ON loans (collection, day)")
+
+
+FORMAT: Final = Format(1, (Migration("it notes what came from each seal", _add_loans, True),))
+VERSION: Final = FORMAT.version
 
 
 class Kind(StrEnum):
@@ -100,8 +115,8 @@ class DayRow(NamedTuple):
         digest: The day's digest after those; empty if the day is to be taken again.
         sealed: How many segments the owner has sealed.
         dispute: A sentence on who disputes the newest seal, or nothing.
-        source_seal: The number of the last seal from which it took samples, or `LOST_SEAL`.
-        is_foreign: Whether only other members vouched for that one.
+        source_seal: The number of the last seal from which it took samples; 0 if it may use any.
+        is_foreign: Whether one of its loans is.
         checked_root: The last seal that it has made, or has finished comparing.
     """
 
@@ -112,6 +127,29 @@ class DayRow(NamedTuple):
     source_seal: int = 0
     is_foreign: bool = False
     checked_root: bytes = b""
+
+
+class Loan(NamedTuple):
+    """The samples of a day that were taken from one seal.
+
+    Attributes:
+        seal: That seal's number; 0 if a recovery may have cut it off.
+        root: Its root; empty if version 1 took it.
+        is_foreign: Whether only other members vouched for it.
+        first_segment: The first segment of which it has samples.
+        last_segment: The last.
+    """
+
+    seal: int
+    root: bytes
+    is_foreign: bool
+    first_segment: int
+    last_segment: int
+
+    def source(self, seals: Sequence[Seal]) -> Seal | None:
+        """Returns its seal, if that is among some."""
+        same = (it for it in seals if it.number == self.seal and self.root in (it.root, b""))
+        return next(same, None)
 
 
 class File(NamedTuple):
@@ -171,7 +209,17 @@ class Manifest:
                     self.close()
                     self._connection = _connect(":memory:")
                 self._connection.executescript(_TABLES)
+            elif writes:
+                FORMAT.migrate(str(path), version, self._migrating)
+            elif version == 1:
+                self.run(f"CREATE TEMP VIEW loans AS {_LOANS_OF_VERSION_1}")
             on_error.pop_all()
+
+    @contextmanager
+    def _migrating(self, version: int) -> Iterator[sqlite3.Connection]:
+        with self.transaction():
+            yield self._connection
+            self.run(f"PRAGMA user_version = {version}")
 
     def close(self) -> None:
         """Ends the connection, and a reader's snapshot."""
@@ -243,6 +291,12 @@ class Manifest:
         """Changes some fields of a `DayRow`."""
         names = ", ".join(f"{name} = ?" for name in fields)
         self.run(f"UPDATE days SET {names} WHERE {OF_DAY}", *fields.values(), *at)
+
+    def loans(self, at: DayId) -> list[Loan]:
+        """Returns what a day has taken from seals."""
+        query = f"""SELECT seal, root, max(is_foreign), min(first_segment), max(last_segment)
+            FROM loans WHERE {OF_DAY} GROUP BY seal, root"""
+        return list(map(Loan._make, self.run(query, *at)))
 
     def digest(self, at: DayId, segments: int) -> bytes:
         """Returns the digest over the entries of a day's first segments."""

@@ -213,24 +213,21 @@ class Snapshot:
 
     def doubts(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> Iterator[Gap]:
         """Yields the days taken from a seal that is disputed, or is only other members' word."""
-        for day, number, is_foreign in self._manifest.run(
-            "SELECT day, source_seal, is_foreign FROM days WHERE collection = ? "
-            "AND day BETWEEN ? AND ? AND source_seal AND (is_foreign OR dispute != '')",
-            *(
-                collection,
-                max(from_us // DAY_US, self._first_day(collection)),
-                (to_us - 1) // DAY_US,
-            ),
-        ):
+        days = max(from_us // DAY_US, self._first_day(collection)), (to_us - 1) // DAY_US
+        query = """SELECT day FROM days WHERE collection = ? AND day BETWEEN ? AND ?
+            AND (is_foreign OR dispute != '')"""
+        for (day,) in self._manifest.run(query, collection, *days):
             refuse_when_late(self._connection)
-            record = find_day(self._state, collection, day)
+            record, gaps = find_day(self._state, collection, day), dict[Gap, None]()
             seals = record.seals if record else ()
-            vouchers = {name for it in seals if it.number == number for name in it.vouchers}
-            if is_foreign and self._member not in vouchers:
-                yield Gap.of_hours(GapKind.UNCONFIRMED, day, ALL_HOURS)
-            for name in sorted({name for it in seals for name in it.disputed}):
-                if member_of(name) not in vouchers:
-                    yield Gap.of_hours(GapKind.DISPUTED, day, ALL_HOURS, name)
+            for loan in self._manifest.loans(DayId(collection, day)):
+                vouchers = source.vouchers if (source := loan.source(seals)) else {}
+                if loan.is_foreign and self._member not in vouchers:
+                    gaps[Gap.of_hours(GapKind.UNCONFIRMED, day, ALL_HOURS)] = None
+                for name in sorted({name for it in seals for name in it.disputed}):
+                    if member_of(name) not in vouchers:
+                        gaps[Gap.of_hours(GapKind.DISPUTED, day, ALL_HOURS, name)] = None
+            yield from gaps
 
     def pending(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> dict[int, int]:
         """Returns for each day how many committed segments the lake has yet to look at."""

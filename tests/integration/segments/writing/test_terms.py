@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from tests.integration.segments.writing.looking import BOTH, refused
-from twinledger.client import Code, Rejected
+from twinledger.client import Code, LedgerWarning, Rejected
 from twinledger.client import operations as op
 from twinledger.client.internal.connection import session_of
 from twinledger.client.sending.write_terms import KnownTerms
@@ -54,3 +54,13 @@ def test_a_stranger_destroys_the_same_readings_as_a_writer(site, clinic, twin, s
         }:
             assert any(time_us in each for each in own) == any(time_us in it for it in derived)
     assert len(terms.bindings) > 2
+
+
+def test_a_seller_s_writer_keeps_its_terms_and_its_erasure_ends_with_the_sale(site, clinic, twin):
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    with pytest.warns(LedgerWarning):
+        clinic.access.transfer(twin, "insurer", authors=[site.identity(), site.identity("insurer")])
+    (sold,) = terms_of(site, twin, GATEWAY)[0].bindings
+    assert (sold.sold, sold.refusal) == (True, "")
+    clinic.submit(op.erase_series(twin, ["pulse"], former_owner="clinic"))
+    assert terms_of(site, twin)[0].gone_us == (0, sold.to_us)

@@ -5,7 +5,8 @@ from hashlib import sha256
 from pyarrow import parquet
 
 from tests.support.execution.protocol_3 import next_seal
-from twinledger.segments.files import SEAL, pack
+from twinledger.client import operations as op
+from twinledger.segments.files import SEAL, SegmentFile, pack
 from twinledger.segments.merging import seal_leaves
 
 CONFIRMED, DISPUTED, OPEN = (("maker/admin",), ()), ((), ("maker/admin",)), ((), ())
@@ -36,3 +37,12 @@ def omitted(kept, site, *slots):
 
 def on_disk(kept):
     return str([parquet.ParquetFile(it).read().to_pylist() for it in kept.lake.folder.glob("*/*")])
+
+
+def dispute(site):
+    seal = site.seals[-1]
+    site.run(op.answer_seal(*site.at, number=seal.number, root=seal.root, confirms=False))
+
+
+def without(site, root, slot):
+    return b"".join(SegmentFile.of(site.raw[root], root, SEAL).without([slot]))

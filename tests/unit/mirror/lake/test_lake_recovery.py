@@ -2,16 +2,27 @@
 
 import copy
 from contextlib import contextmanager
+from hashlib import sha256
 
 import pytest
 
 from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
-from tests.unit.mirror.lake.looking import CONFIRMED, answers, forge, omitted, on_disk, totals
+from tests.unit.mirror.lake.looking import (
+    CONFIRMED,
+    answers,
+    dispute,
+    forge,
+    omitted,
+    on_disk,
+    totals,
+    without,
+)
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.lake.keeping import recovery
+from twinledger.mirror.lake.checking import check_lake
+from twinledger.mirror.lake.keeping import erasing, recovery, store
 from twinledger.mirror.lake.manifest import MISSING
 from twinledger.mirror.lake.report import warnings_of
 from twinledger.segments.leaves import Leaf
@@ -28,7 +39,7 @@ def lost_in_a_recovery(site):
     yield
     mirrored.writer.clear()
     mirrored.writer.append(blocks)
-    mirrored.chain, site.entries = chain, entries
+    mirrored.chain, mirrored.blocks[:], site.entries = chain, blocks, entries
 
 
 def settle(*lakes, may_fail=False):
@@ -145,7 +156,7 @@ def test_a_day_from_a_lost_seal_goes_when_the_same_seal_is_made_and_disputed(sit
     take_from_a_lost_seal(site, owner, reader)
     settle(reader, owner)
     owner.seal_now()
-    site.run(op.answer_seal(*site.at, number=1, root=site.seals[0].root, confirms=False))
+    dispute(site)
     settle(reader)
     assert reader.values() == []
 
@@ -199,3 +210,70 @@ def test_after_a_lost_erasure_another_copy_counts_once(site, owner, source):
     settle(kept)
     assert (kept.values(), omitted(kept, site)) == ([1.0, 2.5, 3.0, 4.0], [])
     assert (totals(kept), site.seals[-1].disputed) == ([(1, 1.0, 1.0), (3, 9.5, 4.0)], ())
+
+
+def test_an_erasure_that_was_half_done_leaves_no_half_of_an_hour(site, owner, monkeypatch):
+    monkeypatch.setattr(store, "GROUP_ROWS", 1)
+    monkeypatch.setattr(store, "FILE_GROUPS", 1)
+    site.record({site.b: [(T, 1.0), (T + 1, 2.0)]})
+    owner.catch_up()
+    with lost_in_a_recovery(site):
+        site.run(op.erase_series("pump", ["b"]))
+        owner.keeper._survey.look()
+        erasing._erase_in(
+            owner.keeper.work, owner.manifest.files_of("samples", site.at)[0], [site.b]
+        )
+    settle(owner)
+    assert owner.values() == [1.0, 2.0]
+
+
+def test_a_lost_erasure_of_an_unreadable_segment_causes_no_dispute(site, owner, reader):
+    def spoil(packed, raw):
+        return packed._replace(file=sha256(raw[1:]).digest()), raw[1:]
+
+    for last in (site.b | 1, site.c | 1):
+        leaves = [Leaf(site.b, [T], [1.0]), Leaf(last, [T + HOUR_US], [1.0])]
+        site.commit(leaves, site.at.day, spoil=spoil)
+    owner.seal_now()
+    lose_an_erasure(site, reader)
+    settle(reader)
+    assert answers(site) == CONFIRMED
+
+
+def test_a_seal_without_the_series_of_a_lost_erasure_is_fetched_ever_less_often(site, owner):
+    root = site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0)]})
+    owner.seal_now()
+    lose_an_erasure(site, owner)
+    owner.copies = {root: None, site.seals[0].root: without(site, site.seals[0].root, site.b)}
+    settle(*[owner] * 4, may_fail=True)
+    failures = owner.keeper.work.failures.values()
+    assert {(it.delay_us > HOUR_US // 60, "repeat it" in it.problem) for it in failures} == {
+        (True, True)
+    }
+    site.run(op.erase_series("pump", ["b"]))
+    owner.catch_up()
+    assert (owner.values(), omitted(owner, site)) == ([1.0], [])
+
+
+def test_a_repair_takes_no_recovery_for_damage(site, owner):
+    site.record({site.a: [(T, 1.0)]})
+    with lost_in_a_recovery(site):
+        site.record({site.a: [(T, 2.0)]})
+        owner.catch_up()
+    site.record({site.a: [(T, 3.0)]})
+    assert check_lake(site.mirrored.database, owner.lake.folder, repairs=True) == []
+
+
+def test_a_dispute_drops_what_came_from_its_seal_and_not_from_a_lost_one(site, owner, reader):
+    take_from_a_lost_seal(site, owner, reader)
+    reader.copies[site.record({site.c: [(T, 4.0)]})] = None
+    forge(site, [Leaf(site.c, [T], [9.0], [3])])
+    settle(reader)
+    assert reader.values() == [1.25, 2.0, 9.0]
+    with lost_in_a_recovery(site):
+        site.run(op.create_twin("lost"))
+        reader.catch_up()
+    dispute(site)
+    reader.copies.clear()
+    settle(reader)
+    assert reader.values() == [1.25, 2.0, 4.0]

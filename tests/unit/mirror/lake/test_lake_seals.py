@@ -5,7 +5,17 @@ import pytest
 from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
 from tests.support.execution.protocol_3 import THEM
-from tests.unit.mirror.lake.looking import CONFIRMED, DISPUTED, OPEN, answers, forge
+from tests.unit.mirror.lake.looking import (
+    CONFIRMED,
+    DISPUTED,
+    OPEN,
+    answers,
+    dispute,
+    forge,
+    omitted,
+    totals,
+    without,
+)
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.lake.keeping import keeper, sealing
@@ -178,3 +188,76 @@ def test_answers_say_that_a_day_rests_on_the_word_of_others(site, owner, reader)
     site.lake("with the segment", MAKER).catch_up()
     owner.catch_up()
     assert (gaps(owner), gaps(reader)) == (["disputed"], ["disputed", "unconfirmed"])
+
+
+def wait(kept):
+    for _ in range(2):
+        kept.catch_up(2 * HOUR_US)
+
+
+def test_a_segment_that_only_the_lake_has_outlasts_seals_that_omit_it(site, owner, reader):
+    root = site.record({site.a: [(T, 1.0)]})
+    reader.catch_up()
+    del site.raw[root]
+    for value in (2.0, 3.0):
+        reader.copies[site.record({site.a: [(T, value)]})] = None
+        owner.seal_now(omits_missing=True)
+        wait(reader)
+    assert reader.values() == [1.0, 2.0, 3.0]
+    reader.copies.clear()
+    wait(reader)
+    assert reader.values() == [1.0, 2.0, 3.0]
+
+
+def test_one_late_segment_ends_no_loan_whose_seal_the_node_has_lost(site, owner, reader):
+    roots = [site.record({site.a: [(T, value)]}) for value in (1.0, 2.0)]
+    reader.copies = dict.fromkeys(roots)
+    owner.seal_now()
+    wait(reader)
+    reader.copies = dict.fromkeys([roots[1], site.seals[0].root])
+    wait(reader)
+    assert reader.values() == [1.0, 2.0]
+
+
+def test_a_dispute_drops_only_the_leaves_that_came_from_its_seal(site, reader):
+    root = site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0)]})
+    reader.copies[root] = without(site, root, site.b)
+    forge(site, [Leaf(site.a, [T], [1.0], [1]), Leaf(site.b, [T], [9.0], [1])])
+    site.correct(site.b, SampleChange(T, 9.0, 8.0))
+    wait(reader)
+    assert reader.values() == [1.0, 8.0]
+    reader.copies[root] = None
+    dispute(site)
+    wait(reader)
+    assert totals(reader) == [(1, 1.0, 1.0)]
+    assert (omitted(reader, site, site.a), len(omitted(reader, site, site.b))) == ([], 1)
+    reader.copies.clear()
+    wait(reader)
+    assert (reader.values(), omitted(reader, site)) == ([1.0, 2.0], [])
+
+
+def test_a_newer_seal_replaces_what_came_from_one_that_it_contradicts(site, reader):
+    reader.copies[site.record({site.a: [(T, 1.0)]})] = None
+    for value in (9.0, 1.0):
+        forge(site, [Leaf(site.a, [T], [value], [1])])
+        wait(reader)
+        assert reader.values() == [value]
+
+
+def test_a_lake_of_version_1_is_read_and_migrated_with_what_it_took_from_a_seal(site, reader):
+    def doubts():
+        with reader.snapshot() as lake:
+            return [each.kind for each in lake.doubts(site.at.collection)]
+
+    reader.copies[site.record({site.a: [(T, 1.0)]})] = None
+    forge(site, [Leaf(site.a, [T], [9.0], [1])])
+    reader.catch_up()
+    for statement in ("DROP TABLE loans", "PRAGMA user_version = 1"):
+        reader.manifest.run(statement)
+    reader.keeper.close()
+    assert (reader.values(), doubts()) == ([9.0], ["unconfirmed"])
+    reader.start()
+    assert (reader.values(), doubts()) == ([9.0], ["unconfirmed"])
+    dispute(site)
+    reader.catch_up()
+    assert (reader.values(), reader.manifest.value("PRAGMA user_version")) == ([], 2)

@@ -5,6 +5,6 @@ arrived meanwhile. Only a long job erases or drops a day, so no other finds its 
 
 Read in this order: `rows` (leaves as tables, and back), `store` (files), `work` (what all jobs
 share), `survey` (what the ledger says), `intake` (segments), `figures` (corrections and totals),
-`compaction`, `erasing`, `seal_files` (making and comparing seals), `borrowing` (a day from its
-seal), `sealing` (when to do these), `recovery`, `keeper` (the order of jobs) and `process`.
+`compaction`, `erasing`, `seal_files` (making and comparing seals), `loans` and `borrowing` (a day
+from its seal), `sealing` (when to do these), `recovery`, `keeper` (the order of jobs), `process`.
 """

@@ -11,11 +11,11 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import member_of
 from twinledger.ledger.state import StateView
-from twinledger.mirror.lake.keeping import figures, rows
+from twinledger.mirror.lake.keeping import figures, loans, rows
 from twinledger.mirror.lake.keeping.intake import CALLS_MAX, EVERYTHING, note_taken, retry_later
 from twinledger.mirror.lake.keeping.seal_files import SealCopy, by_segment, fetched, part_of
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, DayId, File, Kind
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
 from twinledger.segments.judge import Judge
 from twinledger.segments.leaves import Leaf, Omission, SealedCorrection, bad_segment
 from twinledger.twins.private.bindings import find_binding
@@ -99,15 +99,24 @@ class _Borrowing:
             figures.apply_corrections(work, at.day, files, self._corrections)
             note_taken(work, at, omissions)
             checked = seal.root if self._wants_all else b""
-            row = store.manifest.day(at)
-            store.manifest.set_day(
-                at,
-                source_seal=LOST_SEAL if row.source_seal == LOST_SEAL else seal.number,
-                is_foreign=self._is_foreign or row.is_foreign,
-                checked_root=checked,
-            )
-            if self._is_foreign and self._absent:  # if that one comes, the day is taken again
-                retry_later(work, at, self._absent[0], work.now_us)
+            store.manifest.set_day(at, checked_root=checked)
+            whole = self._note_loan(left_out)
+            if self._is_foreign and (absent := {*whole} & {*self._absent}):
+                retry_later(work, at, min(absent), work.now_us)  # its arrival ends the loan
+
+    def _note_loan(self, left_out: list[Omission]) -> list[int]:
+        """Notes all that was wanted and that the seal has, and returns the whole segments."""
+        lacking = by_segment(each for each in left_out if each.code == MISSING)
+
+        def has(number: int, first: int, last: int) -> bool:
+            return not (number in lacking and lacking[number].covers(first, last))
+
+        whole = [number for number, keys in self._wanted.items() if keys is EVERYTHING]
+        whole = [each for each in whole if has(each, *key_range(self._entry(each).root))]
+        parts = (each for each in self._missing if self._wanted[each.segment] is not EVERYTHING)
+        parts = (each for each in parts if has(each.segment, each.first_key, each.last_key))
+        loans.note(self._work, self._at, self._copy.seal, whole, parts)
+        return whole
 
     def _tables(self) -> Iterator[pa.Table]:
         for leaves in self._copy.pages():

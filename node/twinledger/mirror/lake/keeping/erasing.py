@@ -1,7 +1,10 @@
 """Removes from the files what the member has lost, what has expired, and days to take again."""
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+
+import pyarrow as pa
 
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.rows import ints, pc
@@ -60,6 +63,8 @@ def _forget_omissions(work: Work, collection: str) -> None:
             query = f"UPDATE segments SET retry_us = NULL WHERE {OF_DAY} AND number = ?"
             manifest.run(query, *at, number)
         work.changed.add(at)
+    days = {DayId(collection, day) for day, _ in segments}
+    work.failures = {job: it for job, it in work.failures.items() if job[1] not in days}
 
 
 def expire(work: Work) -> None:
@@ -74,48 +79,64 @@ def expire(work: Work) -> None:
 
 def retake(work: Work, days: Mapping[DayId, int]) -> None:
     """Drops all but so many first segments of some days. Queries see the others as pending."""
-    store, manifest = work.store, work.store.manifest
-    with manifest.transaction():
-        corrected = {at.day for at in days if manifest.files_of(Kind.CORRECTIONS, at)}
-        targets = [file for at in days for file in manifest.files_of(Kind.CORRECTIONS, at)]
+    with work.store.manifest.transaction(), recounting(work, days):
         for at, kept in days.items():
             if kept:
                 _shorten(work, at, kept)
             else:
                 _drop(work, at)
-        changed = {at for at, kept in days.items() if kept}
-        for day in corrected:  # the totals of an earlier binding may have had these corrections
-            last = max(each.last_slot for each in targets if each.day == day)
-            files = manifest.files(
-                "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, day, last
-            )
-            changed.update(each.at for each in files)
-        for at in changed:
-            samples = store.scan(Kind.SAMPLES, manifest.files_of(Kind.SAMPLES, at))
-            slots = store.rows(f"SELECT DISTINCT slot FROM {samples} ORDER BY slot")
-            figures.sum_day(store, at, [slot for (slot,) in slots])
-        manifest.run("UPDATE lake SET height = 0")
+
+
+@contextmanager
+def recounting(work: Work, days: Collection[DayId]) -> Iterator[None]:
+    """Derives totals and the targets of corrections anew, once some days have lost rows."""
+    store, manifest, changed = work.store, work.store.manifest, set(days)
+    for file in (it for at in days for it in manifest.files_of(Kind.CORRECTIONS, at)):
+        # The totals of an earlier binding may have had these corrections.
+        earlier = "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, file.day, file.last_slot
+        changed.update(each.at for each in manifest.files(*earlier))
+    yield
+    for at in changed:
+        store.replace(figures.totals_with(store, at))
+        samples = store.scan(Kind.SAMPLES, manifest.files_of(Kind.SAMPLES, at))
+        slots = store.rows(f"SELECT DISTINCT slot FROM {samples} ORDER BY slot")
+        figures.sum_day(store, at, [slot for (slot,) in slots])
+    for day in {at.day for at in days}:
+        corrections = manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, day)
+        figures.apply_corrections(work, day, [], corrections)
+    manifest.run("UPDATE lake SET height = 0")
+    manifest.next_version()
+
+
+def keep_rows(
+    work: Work, at: DayId, kept: Callable[[pa.Table], pa.Table], from_height: int = 0
+) -> None:
+    """Writes a day's files again with some of their rows; within `recounting`."""
+    store, manifest = work.store, work.store.manifest
+    for file in manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at):
+        if file.last_height >= from_height:
+            store.replace([file], store.rewrite(file, map(kept, store.read([file]))))
 
 
 def _shorten(work: Work, at: DayId, segments: int) -> None:
-    """Drops a day's totals, and all that came after its first segments."""
-    store, manifest = work.store, work.store.manifest
-    store.replace(figures.totals_with(store, at))
+    """Drops all that came after a day's first segments."""
+    manifest = work.store.manifest
     last, height = ints([segments])[0], manifest.entry(at, segments).origin.height
-    for file in manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at):
-        if file.last_height >= height:
-            kept = (it.filter(pc.less_equal(it["segment"], last)) for it in store.read([file]))
-            store.replace([file], store.rewrite(file, kept))
-    for table, column in (("segments", "number"), ("omissions", "segment")):
+    keep_rows(work, at, lambda it: it.filter(pc.less_equal(it["segment"], last)), height)
+    numbers = {"segments": "number", "omissions": "segment", "loans": "first_segment"}
+    for table, column in numbers.items():
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY} AND {column} > ?", *at, segments)
-    manifest.set_day(at, segments=segments, digest=manifest.digest(at, segments))
-    manifest.next_version()
+    query = f"UPDATE loans SET last_segment = min(last_segment, ?) WHERE {OF_DAY}"
+    manifest.run(query, segments, *at)
+    is_foreign = any(each.is_foreign for each in manifest.loans(at))
+    digest = manifest.digest(at, segments)
+    manifest.set_day(at, segments=segments, digest=digest, is_foreign=is_foreign)
 
 
 def _drop(work: Work, at: DayId) -> None:
     store, manifest = work.store, work.store.manifest
     store.replace(figures.totals_with(store, at))
     store.replace(manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at))
-    for table in ("days", "segments", "omissions"):
+    for table in ("days", "segments", "omissions", "loans"):
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY}", *at)
     manifest.next_version()

@@ -20,7 +20,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.lake.keeping import figures, rows
 from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work, without_values
-from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, SUMMARIZED, DayId, Kind
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, SUMMARIZED, DayId, Kind
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.judge import Judge
@@ -64,11 +64,14 @@ class Ranges:
         return position > 0 and last <= self._lasts[position - 1]
 
     def clip(self, it: Omission) -> Iterator[Omission]:
-        """Yields the parts of an omission that lie within them."""
+        """Yields the parts of an omission that lie within them; a slot's refusal stays whole."""
         start, end = (
             bisect_right(self._lasts, it.first_key - 1),
             bisect_right(self._firsts, it.last_key),
         )
+        if start < end and it.code != MISSING and slot_of(it.first_key) == slot_of(it.last_key):
+            yield it
+            return
         for first, last in zip(self._firsts[start:end], self._lasts[start:end], strict=True):
             yield it._replace(first_key=max(first, it.first_key), last_key=min(last, it.last_key))
 
@@ -186,9 +189,9 @@ class Intake:
             return 0
         missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
         file, fault = _open(entry, call)
-        is_better = version and not missing and file is not None  # than another member's seal
-        if is_better and self._manifest.day(at).source_seal != LOST_SEAL:
-            work.store.to_retake.add(at)
+        if version and not missing and file is not None:  # better than another member's seal
+            work.arrived.setdefault(at, set()).add(number)
+            work.changed.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         omissions = [Omission.of_node(entry, fault, entry.root)]
         if file is not None:

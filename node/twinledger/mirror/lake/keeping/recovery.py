@@ -4,8 +4,8 @@ Nodes give up segments for a seal, and that seal can be cut off. So the lake may
 a day. It drops only the segments that the ledger has lost, and asks no node which those are.
 """
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from itertools import islice
 from typing import Final
 
 from sqlalchemy import Connection, select
@@ -15,11 +15,10 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.state import StateView
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.lake.keeping import erasing
+from twinledger.mirror.lake.keeping import erasing, loans
 from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, retry_later
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import (
-    LOST_SEAL,
     MISSING,
     OF_DAY,
     SUMMARIZED,
@@ -31,8 +30,8 @@ from twinledger.mirror.lake.manifest import (
 from twinledger.mirror.lake.statements import among
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.days import find_day
-from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, key_range
+from twinledger.twins.private.days import SegmentEntry, find_day
+from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, key_range, slot_of
 from twinledger.twins.records import Origin
 
 _MARK_DAYS: Final = f"""INSERT INTO omissions
@@ -53,7 +52,9 @@ def follow_other_chain(work: Work) -> None:
         _note_lost_erasures(work, state)
         _note_lost_seals(work, state)
         manifest.run("DELETE FROM collections")
-        manifest.run("UPDATE days SET checked_root = x'', sealed = 0, dispute = ''")
+        manifest.run(
+            "UPDATE days SET checked_root = x'', sealed = 0, dispute = '', source_seal = 0"
+        )
         block = work.seen.block_height, work.seen.block_hash
         manifest.run("UPDATE lake SET block_height = ?, block_hash = ?", *block)
         manifest.next_version()
@@ -97,21 +98,12 @@ def _note_lost_erasures(work: Work, state: StateView) -> None:
 
 
 def _note_lost_seals(work: Work, state: StateView) -> None:
-    """Marks the days that were taken from a seal which may be lost, or without an erased slot."""
     manifest = work.store.manifest
-    # Above this height, another seal can have got the number of a lost one.
-    common = manifest.value("SELECT max(height) FROM segments")
-    query = "SELECT collection, day, source_seal FROM days WHERE source_seal > 0"
-    for collection, day, number in manifest.run(query):
-        at, record = DayId(collection, day), find_day(state, collection, day)
-        is_kept = record and any(it.number >= number and it.height <= common for it in record.seals)
-        if not is_kept or _undone_slots(work, at):
-            manifest.set_day(at, source_seal=LOST_SEAL)
-
-
-def _undone_slots(work: Work, at: DayId) -> list[int]:
-    marks = work.store.manifest.omissions(at, "segment = 1 AND code = ?", UNDONE)
-    return sorted(each.first_key for each in marks)
+    for at in map(DayId._make, manifest.run("SELECT DISTINCT collection, day FROM loans")):
+        record = find_day(state, *at)
+        for loan in manifest.loans(at):
+            if not (record and loan.root and loan.source(record.seals)):
+                loans.move(work, at, loan, None)
 
 
 def ask_for_erased(work: Work, at: DayId) -> None:
@@ -121,11 +113,14 @@ def ask_for_erased(work: Work, at: DayId) -> None:
     its mark, and this raises TOO_LARGE.
     """
     manifest = work.store.manifest
-    if not (slots := _undone_slots(work, at)):
+    marks = manifest.omissions(at, "segment = 1 AND code = ?", UNDONE)
+    if not (slots := sorted({each.first_key for each in marks})):
         return
     room = OMISSIONS_MAX - manifest.value("SELECT count(*) FROM omissions WHERE code = ?", MISSING)
-    if len(omissions := list(islice(_absent_leaves(work, at, slots), max(room, 0)))) >= room:
-        raise LedgerError(Code.TOO_LARGE, "a recovery has undone a large erasure. Repeat it")
+    for entry, near in _segments_near(work, at, slots):
+        if (room := room - len(near) * entry.hours.bit_count()) <= 0:
+            raise LedgerError(Code.TOO_LARGE, "a recovery has undone a large erasure. Repeat it")
+    omissions = list(_absent_leaves(work, at, slots))
     with manifest.transaction():
         manifest.run(f"DELETE FROM omissions WHERE {OF_DAY} AND code = ?", *at, UNDONE)
         for each in omissions:
@@ -133,6 +128,17 @@ def ask_for_erased(work: Work, at: DayId) -> None:
         for number in {each.segment for each in omissions}:
             retry_later(work, at, number, work.now_us)
         manifest.next_version()
+
+
+def _segments_near(
+    work: Work, at: DayId, slots: list[int]
+) -> Iterator[tuple[SegmentEntry, list[int]]]:
+    """Yields each segment that is taken in, with those of some slots that lie in its range."""
+    manifest = work.store.manifest
+    for (number,) in manifest.run(f"SELECT number FROM segments WHERE {OF_DAY} AND version", *at):
+        first, last = key_range((entry := manifest.entry(at, number)).root)
+        if near := slots[bisect_left(slots, slot_of(first)) : bisect_right(slots, last)]:
+            yield entry, near
 
 
 def _absent_leaves(work: Work, at: DayId, slots: list[int]) -> Iterator[Omission]:
@@ -144,11 +150,11 @@ def _absent_leaves(work: Work, at: DayId, slots: list[int]) -> Iterator[Omission
         leaves = f"SELECT DISTINCT segment, slot + time_us // {HOUR_US} % {HOURS}"
         present.update(store.rows(f"{leaves} FROM {store.scan(kind, near, among('slot', slots))}"))
     exact = f"segment = ? AND code != ? AND NOT hours & {SUMMARIZED}"
-    for (number,) in manifest.run(f"SELECT number FROM segments WHERE {OF_DAY} AND version", *at):
-        entry = manifest.entry(at, number)
+    for entry, own in _segments_near(work, at, slots):
+        number = entry.number
         omitted = Ranges(manifest.omissions(at, exact, number, UNDONE))
         first, last = key_range(entry.root)
         hours = [hour for hour in range(HOURS) if entry.hours >> hour & 1]
-        for key in (slot | hour for slot in slots for hour in hours):
+        for key in (slot | hour for slot in own for hour in hours):
             if first <= key <= last and not ((number, key) in present or omitted.covers(key, key)):
                 yield Omission.of_leaf(entry, Code.CONTENT_UNAVAILABLE, key)

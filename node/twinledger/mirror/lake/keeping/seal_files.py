@@ -38,6 +38,10 @@ from twinledger.twins.private.keys import (
 
 _SLICE_ROWS: Final = 1 << 15
 _HASHED_BYTES: Final = 1 << 20
+_LACKS_SERIES: Final = (
+    Code.SERIES_ERASED,
+    "the node's copy of the seal lacks a series. If a recovery has undone an erasure, repeat it",
+)
 
 
 class Verdict(Enum):
@@ -131,7 +135,7 @@ def _notes(tables: Iterable[pa.Table], entry: Callable[[int], SegmentEntry]) -> 
 class SealCopy:
     """A seal's file from the node.
 
-    Reading it raises BAD_SEGMENT for its sealer's faults, and CONTENT_UNAVAILABLE for this copy's.
+    Reading it raises BAD_SEGMENT for its sealer's faults, and SERIES_ERASED for this copy's.
     """
 
     work: Work
@@ -151,7 +155,7 @@ class SealCopy:
                 [it for it in page.leaves if slot_of(it.key) not in self.hidden] if page else []
             )
             if page is None or any(each.blank for each in leaves):
-                raise _unreadable(self.is_original())
+                raise _unreadable(True) if self.is_original() else LedgerError(*_LACKS_SERIES)
             yield leaves
 
     def add_omissions(self, leaves: Iterable[Leaf], omissions: list[Omission]) -> None:

@@ -2,14 +2,15 @@
 
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import member_of
 from twinledger.mirror.lake.holding import sealed_segments
+from twinledger.mirror.lake.keeping import loans
 from twinledger.mirror.lake.keeping.borrowing import borrow, disputes, is_discredited, may_borrow
-from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, own_leaves
+from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, fetched, own_leaves
 from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import LOST_SEAL, MISSING, OF_DAY, DayId, Kind
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind, Loan
 from twinledger.mirror.lake.messages import SealRequest
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.segments.files import SEAL, write_file
@@ -49,13 +50,14 @@ class Sealing:
         is_outdated, owner = False, work.collections[at.collection].owner
         if last:
             self._note(at, record, owner)
+            self._review_loans(at, record)
             self._borrow(at, record)
             if at in work.store.to_retake:
                 return True
             if self._first_waiting(at) > last.segments and work.may_try("check the seal of", at):
                 with work.attempt("check the seal of", at):
                     is_outdated = self._answer(at, last) is Verdict.OUTDATED
-                    self._replace_lost(at, last)
+                    self._renew_loans(at, record)
         is_unsealed = owner == work.member and sealed_segments(record, owner) < record.segments
         if is_unsealed or (is_outdated and owner == work.member):
             self._seal_if_due(at, record, is_outdated)
@@ -73,9 +75,53 @@ class Sealing:
             dispute = f"The seal by {last.sealer} is disputed by {', '.join(last.disputed)}"
         if (sealed, dispute) != (row.sealed, row.dispute):
             self._manifest.set_day(at, sealed=sealed, dispute=dispute)
-        for each in record.seals:
-            if each.number == row.source_seal and is_discredited(each, self._work.member):
-                self._work.store.to_retake.add(at)
+
+    def _review_loans(self, at: DayId, record: Day) -> None:
+        """Gives back what came from a seal that is discredited, or whose segments arrive."""
+        work, arrived = self._work, self._work.arrived.pop(at, ())
+        for loan in self._manifest.loans(at):
+            if (seal := loan.source(record.seals)) is None:
+                continue
+            is_needless = any(loan.first_segment <= it <= loan.last_segment for it in arrived)
+            if is_discredited(seal, work.member):
+                self._give_back(at, loan)
+            elif loan.is_foreign and is_needless:
+                # The other segments may never come, so the node must still have the seal.
+                with suppress_codes(Code.CONTENT_UNAVAILABLE), fetched(work, at, seal):
+                    self._give_back(at, loan)
+
+    def _renew_loans(self, at: DayId, record: Day) -> None:
+        """Compares with the newest seal each foreign loan whose own can no longer be disputed.
+
+        One from a lost seal may be the last copy, so only the own member's word outweighs it.
+        """
+        work, last = self._work, record.seals[-1]
+        for loan in self._manifest.loans(at):
+            if (
+                loan.source(record.seals)
+                or not loan.is_foreign
+                or loan.last_segment > last.segments
+            ):
+                continue
+            verdict = self._compare(at, last)
+            prevails = work.member in last.vouchers or (loan.seal and not last.disputed)
+            if verdict is Verdict.SAME:
+                with self._manifest.transaction():
+                    loans.move(work, at, loan, last)
+            elif verdict is Verdict.FALSE and prevails:
+                self._give_back(at, loan)
+                return
+
+    def _give_back(self, at: DayId, loan: Loan) -> None:
+        loans.give_back(self._work, at, loan)
+        self._borrowed.pop(at, None)
+        self._verdicts.pop(at, None)
+
+    def _compare(self, at: DayId, seal: Seal) -> Verdict:
+        basis = seal.root, self._version(at, seal.segments)
+        if at not in self._verdicts or self._verdicts[at][0] != basis:
+            self._verdicts[at] = basis, compare(self._work, at, seal)
+        return self._verdicts[at][1]
 
     def _misses(self, at: DayId, segments: int) -> bool:
         return bool(
@@ -102,10 +148,6 @@ class Sealing:
             ):
                 return
             if may_borrow(work, at, seal):
-                # A day rests on one such seal, whose disputes are watched.
-                if row.is_foreign and row.source_seal != LOST_SEAL:
-                    work.store.to_retake.add(at)
-                    return
                 borrow(work, at, seal)
                 self._borrowed[at] = seal.root
 
@@ -121,10 +163,8 @@ class Sealing:
         is_open = newest is not None and any(
             each.root == seal.root and not disputes(each, work.member) for each in newest.seals
         )
-        may_be_source = seal.number <= row.source_seal or (
-            row.source_seal == LOST_SEAL and work.member in seal.vouchers
-        )
-        if is_open and not (confirms and (has_vouched or may_be_source)):
+        is_source = any(seal.number <= each.seal for each in self._manifest.loans(at))
+        if is_open and not (confirms and (has_vouched or is_source)):
             answer = AnswerSeal(
                 **at._asdict(), number=seal.number, root=seal.root, confirms=confirms
             )
@@ -132,26 +172,6 @@ class Sealing:
         self._note_checked(at, seal.root, seal.segments, version)
         del self._verdicts[at]
         return verdict
-
-    def _compare(self, at: DayId, seal: Seal) -> Verdict:
-        basis = seal.root, self._version(at, seal.segments)
-        if at not in self._verdicts or self._verdicts[at][0] != basis:
-            self._verdicts[at] = basis, compare(self._work, at, seal)
-        return self._verdicts[at][1]
-
-    def _replace_lost(self, at: DayId, seal: Seal) -> None:
-        """Lets a day rest on a seal that has all of it, or on one that its member vouches for."""
-        work, row = self._work, self._manifest.day(at)
-        if row.source_seal != LOST_SEAL or seal.segments < row.segments:
-            return
-        verdict = self._compare(at, seal)
-        if verdict is Verdict.SAME:
-            with self._manifest.transaction():
-                self._manifest.set_day(at, source_seal=seal.number)
-                self._manifest.next_version()
-            work.changed.add(at)
-        elif verdict is Verdict.FALSE and row.is_foreign and work.member in seal.vouchers:
-            work.store.to_retake.add(at)
 
     def _version(self, at: DayId, segments: int) -> object:
         """Returns something that changes with what the lake has of a day's first segments."""

@@ -1,0 +1,103 @@
+"""Notes which parts of a day were taken from which seal, and drops only those when it must.
+
+The rest of that day came from its segments or from another seal, and may have no other copy.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+import pyarrow as pa
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.lake.keeping import erasing
+from twinledger.mirror.lake.keeping.intake import Ranges, is_hidden, retry_later
+from twinledger.mirror.lake.keeping.rows import ints, pc
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import MISSING, OF_DAY, UNDONE, DayId, Loan
+from twinledger.segments.leaves import Omission
+from twinledger.twins.private.days import Seal
+from twinledger.twins.private.keys import HOURS
+
+_OF_LOAN: Final = f"{OF_DAY} AND seal = ? AND root = ?"
+_ALL_KEYS: Final = (0, INT_MAX)
+
+
+def note(
+    work: Work, at: DayId, seal: Seal, whole: Iterable[int], parts: Iterable[Omission]
+) -> None:
+    """Notes that some whole segments, and some parts of others, come from a seal."""
+    spans = list[list[int]]()
+    for number in sorted(whole):
+        if spans and spans[-1][1] == number - 1:
+            spans[-1][1] = number
+        else:
+            spans.append([number, number, *_ALL_KEYS])
+    spans += ([it.segment, it.segment, it.first_key, it.last_key] for it in parts)
+    manifest, source = (
+        work.store.manifest,
+        (seal.number, seal.root, work.member not in seal.vouchers),
+    )
+    for each in spans:
+        manifest.insert("loans", (*at, *source, *each))
+    _sum_up(work, at, seal.number)
+
+
+def _sum_up(work: Work, at: DayId, source_seal: int) -> None:
+    is_foreign = any(each.is_foreign for each in work.store.manifest.loans(at))
+    work.store.manifest.set_day(at, source_seal=source_seal, is_foreign=is_foreign)
+
+
+def move(work: Work, at: DayId, loan: Loan, seal: Seal | None) -> None:
+    """Lets a loan rest on another seal with the same samples, or on none; in a transaction."""
+    new = (seal.number, seal.root) if seal else (0, loan.root)
+    query = f"UPDATE loans SET seal = ?, root = ? WHERE {_OF_LOAN}"
+    work.store.manifest.run(query, *new, *at, loan.seal, loan.root)
+    work.store.manifest.next_version()
+    work.changed.add(at)
+
+
+def give_back(work: Work, at: DayId, loan: Loan) -> None:
+    """Drops what came from a seal, and asks for its segments again."""
+    manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
+    whole, parts = list[int](), defaultdict[int, list[Omission]](list)
+    spans = f"SELECT first_segment, last_segment, first_key, last_key FROM loans WHERE {_OF_LOAN}"
+    with manifest.transaction(), erasing.recounting(work, [at]):
+        for first, last, *keys in manifest.run(spans, *its_id):
+            query = f"""DELETE FROM omissions WHERE {OF_DAY} AND segment BETWEEN ? AND ?
+                AND first_key >= ? AND last_key <= ? AND code != ?"""
+            manifest.run(query, *at, first, last, *keys, UNDONE)
+            if tuple(keys) == _ALL_KEYS:
+                whole += range(first, last + 1)
+            else:
+                entry = manifest.entry(at, first)
+                author = entry.origin.authors[0]
+                parts[first].append(Omission(first, author, MISSING, keys[0], keys[1], entry.hours))
+        hidden = set(manifest.hidden(at.collection))
+        for each in (it for group in parts.values() for it in group if not is_hidden(it, hidden)):
+            manifest.insert("omissions", (*at, *each))
+            retry_later(work, at, each.segment, work.now_us)
+        for number in whole:
+            query = "UPDATE segments SET version = NULL, missed_us = NULL, retry_us = NULL"
+            manifest.run(f"{query} WHERE {OF_DAY} AND number = ?", *at, number)
+        ranges = {number: Ranges(group) for number, group in parts.items()}
+        erasing.keep_rows(work, at, partial(_without, whole, ranges))
+        manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
+        manifest.set_day(at, checked_root=b"")
+        _sum_up(work, at, 0)
+    work.changed.add(at)
+
+
+def _without(whole: list[int], parts: dict[int, Ranges], table: pa.Table) -> pa.Table:
+    table = table.filter(pc.invert(pc.is_in(table["segment"], ints(whole))))
+    if not parts:
+        return table
+    columns = table.select(["segment", "slot", "time_us"]).to_pydict().values()
+    rows = enumerate(
+        (it, slot | time_us // HOUR_US % HOURS) for it, slot, time_us in zip(*columns, strict=True)
+    )
+    return table.take(
+        ints([row for row, (it, key) in rows if not (it in parts and parts[it].covers(key, key))])
+    )
