@@ -227,7 +227,7 @@ class _Connector:
             session.time.claim(*_time_of(response))
             own = [*filter(session.is_own, session.nodes.endpoints)]
             is_believed = node.endpoint in own or not own or node.endpoint.certificate is None
-            session.note_protocol(response.protocol, is_believed=is_believed)
+            session.note_protocol(node.endpoint, response.protocol, is_believed=is_believed)
             if self._light.trust is None:
                 session.limits = Consortium.decode(response.record).limits
             return response

@@ -206,7 +206,7 @@ class Delivery(Courier):
         courier.left()
         courier.refused.clear()
         try:
-            await courier.public_among(by_twin({row[1:3] for row in rows}))
+            await courier.read_terms(by_twin({row[1:3] for row in rows}))
         except LedgerError as error:
             if error.code is not Code.PROTOCOL_TOO_OLD:
                 raise

@@ -16,7 +16,14 @@ from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
-from twinledger.client.internal.writing import Keep, Privacy, consenting, from_message, to_message
+from twinledger.client.internal.writing import (
+    Keep,
+    Privacy,
+    consenting,
+    from_message,
+    to_message,
+    writer_of,
+)
 from twinledger.connectors.delivery import LEDGER, Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row, privacy_of
@@ -322,6 +329,7 @@ class Outbox:
 
     async def _send(self) -> None:
         """Connects, and sends round after round. It connects anew after any failure."""
+        previous = None
         while True:
             try:
                 async with connect(
@@ -330,6 +338,10 @@ class Outbox:
                     identity=self._identity,
                     timeout_seconds=_TIMEOUT_SECONDS,
                 ) as ledger:
+                    session = writer_of(ledger).session
+                    if previous:  # or a liar could make it forget protocol 3, by causing a failure
+                        session.reporters |= previous.reporters
+                    previous = session
                     while True:
                         await self._send_due(ledger)
                         await self._until_due()

@@ -94,8 +94,8 @@ class PrivateRows:
             self._session
         ):
             await self._learn(await self._on_disk(store.rejected_series))
-            series = await self._on_disk(store.private_series)
-            await self._terms.refresh(by_twin(series))
+            if series := await self._on_disk(store.private_series):
+                await self._terms.refresh(by_twin(series))
             gone = _gone(self._terms, series)
             if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
                 await self._erase(new, marks())

@@ -232,7 +232,7 @@ func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) 
 			return -1, err
 		}
 		// It failed earlier, or was denied. Only the protocol can still rule out a private series.
-		if _, err := l.consortium(ctx, n); !l.hasProtocol3.Load() {
+		if _, err := l.consortium(ctx, n); !l.hasProtocol3At(n) {
 			return -1, err
 		}
 		return first, nil
@@ -376,7 +376,7 @@ func (l *Ledger) notePrivateSeries(ctx context.Context, recipient *node, series 
 	flags, err := trustedAnswer(ctx, l, recipient, func(ctx context.Context, n *node) (flags [seriesAtOnce]bool, _ error) {
 		answer, err := pb.NewSegmentServiceClient(n).GetWriteTerms(ctx, request)
 		if err != nil && asError(err).unknownMethod { // its release stops before protocol 3 begins
-			if l.learnProtocol(ctx, n, attemptTimeout); l.hasProtocol3.Load() {
+			if l.learnProtocol(ctx, n, attemptTimeout); l.expectsProtocol3 || len(l.reporters()) > 0 {
 				return flags, n.linearize(ctx, attemptTimeout)
 			}
 			return flags, nil
@@ -390,7 +390,7 @@ func (l *Ledger) notePrivateSeries(ctx context.Context, recipient *node, series 
 		}
 		for i, each := range terms {
 			if flags[i] = each.IsPrivate; each.IsPrivate {
-				l.hasProtocol3.Store(true)
+				n.hasProtocol3.Store(true)
 			}
 		}
 		return flags, nil

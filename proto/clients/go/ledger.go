@@ -52,11 +52,14 @@ type Ledger struct {
 	open        context.Context
 	close       context.CancelFunc
 
+	expectsProtocol3 bool // whether the user has said that it is agreed
+	membersWithNodes int  // by the profile and one node's word, so it decides only about a warning
+
 	seen             atomic.Uint64 // the greatest height seen; no read returns an older state
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	unplannedUntil   atomic.Int64  // likewise, when the own member's node does not answer about models
-	hasProtocol3     atomic.Bool   // whether the user or any node has said that it is agreed; it stays true
+	loneWordWarning  sync.Once
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]
 	pending          pendingModels
@@ -90,7 +93,7 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 		}
 	}
 	l.Twins, l.models.sizeMax = Twins{l}, 1024
-	l.hasProtocol3.Store(cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0")
+	l.expectsProtocol3 = cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0"
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {
 		err = l.learnChain(ctx)
@@ -146,6 +149,12 @@ func (l *Ledger) learnChain(ctx context.Context) error {
 	l.limits, _ = canonicalInts(consortium.Record)
 	known := countMembers(l.nodes)
 	l.needed = min(known, needed(max(known, len(consortium.Members))))
+	l.membersWithNodes = known
+	for _, member := range consortium.Members {
+		if len(member.Nodes) > 0 && l.first(func(n *node) bool { return n.member == member.Name }) == nil {
+			l.membersWithNodes++
+		}
+	}
 	if consortium.BlockTimeUs <= time.Now().UnixMicro() {
 		return nil
 	}
@@ -177,7 +186,7 @@ func (l *Ledger) consortium(ctx context.Context, n *node) (*pb.GetConsortiumResp
 		return nil, errorf(ErrAnswerUnproven, "%s: the consortium's record cannot be read", n)
 	}
 	if protocol, _ := canonicalInts(answer.Protocol); max(protocol["/before"], protocol["/version"]) >= 3 {
-		l.hasProtocol3.Store(true)
+		n.hasProtocol3.Store(true)
 	}
 	return answer, nil
 }

@@ -40,9 +40,10 @@ type node struct {
 	chainID  []byte
 	reached  atomic.Uint64 // a height that it is known to have executed
 
-	stream      atomic.Pointer[stream]
-	questions   questions
-	sparedUntil atomic.Int64 // Unix microseconds; set when it fails to say what is private
+	stream       atomic.Pointer[stream]
+	questions    questions
+	sparedUntil  atomic.Int64 // Unix microseconds; set when it fails to say what is private
+	hasProtocol3 atomic.Bool  // whether it has ever said that this is agreed
 
 	tokensMu sync.Mutex
 	tokens   map[string]token // by method

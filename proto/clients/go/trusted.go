@@ -3,6 +3,8 @@ package twinledger
 import (
 	"cmp"
 	"context"
+	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,8 +12,7 @@ import (
 // trustedAnswer asks a question that decides whether a recipient gets a sample. It returns the answer
 // of the own member's node, or else that of so many members that one of them is honest.
 //
-// A ledger before protocol 3 must stay usable through a single node. So the recipient's answer counts
-// if too few others give one, and nobody has ever told this client of that protocol.
+// Public samples must get through a single node, though, so the recipient's lone word can count.
 func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node, try attempt[T]) (none T, _ error) {
 	enough, votes := max(2, needed(countMembers(l.nodes))), map[T][]*node{}
 	var own, spared []*node
@@ -31,7 +32,11 @@ func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node
 	first := min(enough, len(others))
 	groups := [][]*node{own, others[:first], others[first:], spared}
 	for i, group := range groups {
-		if i == len(groups)-1 && !l.hasProtocol3.Load() {
+		if i == len(groups)-1 && len(votes) <= 1 && l.takesLoneWord(recipient, votes[lone.answer]) {
+			if lone.err == nil {
+				l.warnOfLoneWord(recipient)
+				l.demoteSpared()
+			}
 			return lone.answer, cmp.Or(lone.err, ctx.Err())
 		}
 		for _, r := range askAtOnce(ctx, l, group, recipient, try) {
@@ -49,6 +54,36 @@ func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node
 	}
 	return none, cmp.Or[error](lone.err, errorf(ErrConnectionLost, "too few members' nodes agree on who may get "+
 		"the samples; this client needs your member's node, or those of several others"))
+}
+
+// takesLoneWord reports whether too few agreeing nodes are enough. They are if nobody has ever told of
+// protocol 3, or if only the recipient's member has, and no other answers. Refusing would then protect
+// nothing: that member could have denied the protocol from the start.
+func (l *Ledger) takesLoneWord(recipient *node, agreeing []*node) bool {
+	reporters := l.reporters()
+	isAlone := countMembers(slices.Concat(reporters, agreeing, []*node{recipient})) == 1
+	return !l.expectsProtocol3 && (len(reporters) == 0 || isAlone)
+}
+
+func (l *Ledger) warnOfLoneWord(recipient *node) {
+	if len(l.reporters()) > 0 && l.membersWithNodes > 1 {
+		l.loneWordWarning.Do(func() {
+			slog.Warn("twinledger: only " + recipient.member + " says which series are private, and could lie to get " +
+				"their samples. Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.")
+		})
+	}
+}
+
+// reporters returns the nodes that have ever said that protocol 3 is agreed.
+func (l *Ledger) reporters() []*node {
+	return slices.DeleteFunc(slices.Clone(l.nodes), func(n *node) bool { return !n.hasProtocol3.Load() })
+}
+
+// hasProtocol3At reports whether a node has told of protocol 3, or that is more than one other member's claim.
+func (l *Ledger) hasProtocol3At(n *node) bool {
+	reporters := l.reporters()
+	return n.hasProtocol3.Load() || l.expectsProtocol3 ||
+		countMembers(reporters) > 1 || slices.ContainsFunc(reporters, (*node).isOwn)
 }
 
 type reply[T any] struct {
@@ -86,7 +121,7 @@ func askAtOnce[T any](ctx context.Context, l *Ledger, nodes []*node, recipient *
 
 // learnProtocol notes protocol 3, if a node reports it in time.
 func (l *Ledger) learnProtocol(ctx context.Context, n *node, patience time.Duration) {
-	if !l.hasProtocol3.Load() {
+	if !l.hasProtocol3At(n) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		l.consortium(ctx, n)
@@ -94,6 +129,15 @@ func (l *Ledger) learnProtocol(ctx context.Context, n *node, patience time.Durat
 }
 
 func (n *node) spare() { n.sparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro()) }
+
+// demoteSpared keeps the next write from starting at the silent nodes that made a recipient look late.
+func (l *Ledger) demoteSpared() {
+	for _, n := range l.nodes {
+		if !hasPassed(&n.sparedUntil) {
+			l.demote(n)
+		}
+	}
+}
 
 // ownNode returns a node of the own member that has not just failed to answer, or nil.
 func (l *Ledger) ownNode() *node {

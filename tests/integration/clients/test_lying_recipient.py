@@ -1,7 +1,9 @@
-"""No client hands a sample to another member's node on the word of that node alone."""
+"""Another member's lone word releases only public samples, and only if there is no better one."""
 
 import asyncio
+import math
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,12 +12,26 @@ from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver, running_driver
 from tests.support.nodes.lying_node import METHODS
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import LedgerError, Operation, SyncLedger, connect, connect_sync
+from twinledger.client import (
+    LedgerError,
+    Operation,
+    SyncLedger,
+    Timestamp,
+    connect,
+    connect_sync,
+)
 from twinledger.client import operations as op
+from twinledger.connectors import Outbox, Reading
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.devnet.upgrading import vote_for_newest
+from twinledger.portal.signing.actions import twins as actions
+from twinledger.twins.series.corrections import SampleChange
 
-SAMPLES = {"pulse": [(1_735_732_800_000_000, "a secret")]}
+TIME_US = 1_735_732_800_000_000
+SAMPLES = {"pulse": [(TIME_US, "a secret")]}
 READERS = ["member:utility"]
+WRITERS = ["record", "batcher", "outbox", "import", "signer"]
+in_python = pytest.mark.parametrize("driver", ["python"], indirect=True)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -62,20 +78,172 @@ def is_kept_back(client: Client, *operations: Operation) -> None:
         client.call("submit", operations=messages(*operations), timeout_seconds=0.5)
 
 
-@pytest.mark.parametrize("second", ["third-1", "other-2"], ids=["down", "of the same member"])
-def test_a_client_that_has_seen_protocol_3_waits_for_a_second_member(
-    site: Site, driver: Driver, secret: Operation, second: str
+@pytest.fixture
+def _one_round(monkeypatch) -> None:
+    """Has Python give up once it has asked every node, instead of at its timeout."""
+    pauses = SimpleNamespace(next=lambda _: math.inf)
+    monkeypatch.setattr("twinledger.client.sending.trusted.Pauses", lambda _: pauses)
+
+
+@pytest.fixture
+def write(site: Site, twin: str, tmp_path):
+    """Returns a function that sends `SAMPLES` in one of Python's ways, through some nodes."""
+
+    async def through_outbox(profile) -> None:
+        ended = asyncio.Event()
+        terms = {"profile": profile, "identity": site.admin, "on_problem": lambda _: ended.set()}
+        async with Outbox(tmp_path / "outbox", **terms) as outbox:
+            await outbox.put([Reading(twin, "pulse", TIME_US, "a secret")])
+            tasks = [asyncio.create_task(each) for each in (outbox.flush(), ended.wait())]
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for each in tasks:
+                each.cancel()
+            if outbox.status().waiting:
+                problem = outbox.status().problems[0]
+                raise LedgerError(problem.code, problem.message)
+
+    async def through_client(writer: str, profile) -> None:
+        async with connect(profile=profile, identity=site.admin, discover=False) as client:
+            if writer == "record":
+                await client.twins.record(twin, SAMPLES)
+            elif writer == "batcher":
+                async with client.twins.batcher() as batcher:
+                    await batcher.add(twin, "pulse", "a secret", TIME_US)
+            elif writer == "import":
+                (tmp_path / "day.csv").write_text("time,pulse\n2025-01-01T12:00Z,a secret\n")
+                await client.imports.load(tmp_path / "day.csv", twin=twin)
+            else:
+                await actions.record(twin, SAMPLES).send(client)
+
+    def run(writer: str, *nodes: ForeignNode) -> None:
+        profile = profile_of(*nodes)
+        asyncio.run(
+            through_outbox(profile) if writer == "outbox" else through_client(writer, profile)
+        )
+
+    return run
+
+
+def test_public_samples_get_through_a_single_member_with_one_warning(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, capfd
+):
+    with ForeignNode(site, site.node.node_id) as own, ForeignNode(site, "third-1") as third:
+        pass  # both are down from here on
+    with running_driver(driver.language) as captured, ForeignNode(site) as only:
+        for name, nodes in ((twin, [only]), (f"{twin}-2", [own, third, only])):
+            with site.connect(captured, profile=profile_of(*nodes)) as client:
+                record = op.record(name, SAMPLES)
+                client.call("submit", operations=messages(op.create_twin(name), record))
+                client.call("submit_many", operations=messages(record))
+            ledger.linearize()
+            assert len(ledger.twins.samples(name, "pulse")) == 2
+            if nodes == [only]:
+                assert capfd.readouterr().err.count("only other says which") == 1
+
+
+@in_python
+@pytest.mark.parametrize("writer", WRITERS)
+def test_every_writer_sends_public_samples_through_a_single_member(
+    site: Site, ledger: SyncLedger, twin: str, write, writer: str, recwarn, caplog
+):
+    ledger.twins.create(twin)
+    with ForeignNode(site) as only:
+        write(writer, only)
+    ledger.linearize()
+    assert len(ledger.twins.samples(twin, "pulse")) == 1
+    texts = [str(each.message) for each in recwarn] + caplog.messages
+    assert sum("only other says which" in each for each in texts) == 1
+
+
+@in_python
+@pytest.mark.parametrize("writer", WRITERS)
+@pytest.mark.usefixtures("_one_round")
+def test_no_writer_believes_a_liar_that_another_member_contradicts(
+    site: Site, secret: Operation, write, writer: str
+):
+    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
+        liar.lie = deny_series
+        with pytest.raises(LedgerError, match="too few members"):
+            write(writer, liar, third)
+    assert b"a secret" not in liar.received + third.received
+
+
+@in_python
+@pytest.mark.parametrize("writer", WRITERS)
+@pytest.mark.parametrize("lie", ["it is public and has readers", "it is erased"])
+@pytest.mark.usefixtures("_one_round")
+def test_a_lone_word_neither_chooses_readers_nor_destroys_a_reading(
+    site: Site, secret: Operation, write, writer: str, lie: str
+):
+    def falsify(method: str, answer):
+        if method == "SegmentService.GetWriteTerms":
+            terms = answer.twins[0].series[0]
+            terms.bindings[0].readers.append("member:other")
+            terms.is_private = lie == "it is erased"
+            terms.bindings[0].erased = int(terms.is_private)
+        return answer
+
+    with ForeignNode(site) as liar:
+        liar.lie = falsify
+        with pytest.raises(LedgerError, match="too few members"):
+            write(writer, liar)
+    assert b"a secret" not in liar.received
+
+
+@in_python
+@pytest.mark.usefixtures("_one_round")
+def test_an_outbox_remembers_protocol_3_when_it_connects_again(
+    site: Site, twin: str, secret: Operation, tmp_path, monkeypatch
+):
+    async def first_two_failures() -> list[str]:
+        failures = asyncio.Queue()
+
+        async def note(_outbox: Outbox, error: LedgerError) -> None:
+            third.refuse = lambda *_: Refusal("ACCESS_DENIED")
+            failures.put_nowait(error.code)
+
+        monkeypatch.setattr(Outbox, "_pause_after", note)
+        terms = {"profile": profile_of(liar, third), "identity": site.admin}
+        async with Outbox(tmp_path / "outbox", max_age_seconds=0, **terms) as outbox:
+            await outbox.put([Reading(twin, "pulse", TIME_US, "a secret")])
+            return [await failures.get(), await failures.get()]
+
+    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
+        liar.lie = deny_series
+        assert asyncio.run(first_two_failures()) == ["CONNECTION_LOST"] * 2
+    assert b"a secret" not in liar.received
+
+
+@pytest.mark.parametrize("first", ["honest", "liar"])
+def test_a_member_that_has_told_of_protocol_3_is_not_forgotten_when_it_stops(
+    site: Site, driver: Driver, twin: str, secret: Operation, first: str
 ):
     with (
         ForeignNode(site) as liar,
-        ForeignNode(site, second) as other,
-        site.connect(driver, profile=profile_of(liar, other)) as client,
+        ForeignNode(site, "other-2") as accomplice,
+        ForeignNode(site, "third-1") as third,
     ):
-        liar.lie = other.lie = deny_all
-        if second == "third-1":
-            other.refuse = stopping
-        is_kept_back(client, secret)
-    assert b"a secret" not in liar.received + other.received
+        nodes = (third, liar, accomplice) if first == "honest" else (liar, accomplice, third)
+        with site.connect(driver, profile=profile_of(*nodes)) as client:
+            client.call("submit", operations=messages(op.record(twin, {"heat": [(TIME_US, 1)]})))
+            liar.lie = accomplice.lie = deny_all
+            third.refuse = stopping
+            is_kept_back(client, secret)
+    assert b"a secret" not in liar.received + accomplice.received
+
+
+def test_a_withdrawal_shows_no_private_value_to_another_member(
+    site: Site, driver: Driver, twin: str, secret: Operation
+):
+    change = SampleChange(TIME_US, "a secret", None, withdrawn=True)
+    with (
+        ForeignNode(site) as other,
+        ForeignNode(site, "third-1") as third,
+        site.connect(driver, profile=profile_of(other, third)) as client,
+        pytest.raises(ClientError, match="IS_PRIVATE"),
+    ):
+        client.call("submit", operations=messages(op.correct_samples(twin, "pulse", [change], "x")))
+    assert b"a secret" not in other.received + third.received
 
 
 @pytest.mark.parametrize("lie", ["it is public", "it is in a block", "it stays public"])
@@ -130,10 +298,11 @@ def test_the_own_nodes_refusal_tells_a_running_client_of_protocol_3(
     assert b"a secret" not in liar.received
 
 
-@pytest.mark.parametrize("driver", ["python"], indirect=True)
-def test_python_neither_simulates_nor_records_on_the_word_of_its_only_node(
-    site: Site, twin: str, secret: Operation
+@in_python
+def test_python_neither_simulates_nor_records_on_a_lone_word_if_it_expects_protocol_3(
+    site: Site, twin: str, secret: Operation, monkeypatch
 ):
+    monkeypatch.setenv("TWINLEDGER_EXPECT_PROTOCOL_3", "1")
     with (
         ForeignNode(site) as liar,
         connect_sync(profile=profile_of(liar), identity=site.admin, discover=False) as client,
@@ -144,6 +313,29 @@ def test_python_neither_simulates_nor_records_on_the_word_of_its_only_node(
         with pytest.raises(LedgerError, match="CONNECTION_LOST"):
             client.twins.record(twin, SAMPLES, timeout_seconds=0.5)
     assert b"a secret" not in liar.received
+
+
+def test_a_false_claim_of_protocol_3_stops_no_public_write(
+    earlier_site: Site, driver: Driver, monkeypatch
+):
+    def claim(method: str, answer):
+        if method == "ConsortiumService.GetConsortium":
+            answer.protocol = Protocol(3, 1, 3).encode()
+        elif method == "SegmentService.GetWriteTerms":
+            answer.twins[0].series[0].is_private = True
+        return answer
+
+    site = earlier_site
+    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as new:
+        liar.lie = claim
+        methods = [it for it in METHODS if it.containing_service.name != "SegmentService"]
+        monkeypatch.setattr("tests.integration.clients.site.METHODS", methods)
+        with ForeignNode(site, "fourth-1") as old, ForeignNode(site, site.node.node_id) as own:
+            for name, nodes in (("a", [liar, own]), ("b", [liar, new, old])):
+                with site.connect(driver, profile=profile_of(*nodes)) as client:
+                    operations = op.create_twin(name), op.record(name, SAMPLES)
+                    client.call("submit", operations=messages(*operations))
+                    client.call("record", twin=name, samples={"heat": [[Timestamp(TIME_US), 1]]})
 
 
 def test_before_protocol_3_one_node_of_another_member_is_enough(

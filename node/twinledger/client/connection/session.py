@@ -111,7 +111,9 @@ class Session:
         streams: The streams that its concurrent submissions share.
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
-        has_protocol_3: Whether the user or any node has said that it is agreed. It stays true.
+        expects_protocol_3: Whether the user has said that it is agreed.
+        reporters: The nodes that have ever said so.
+        has_warned_of_lone_word: Whether the user knows that one of them alone was believed.
         needs_protocol: Whether a writer relies on that, so that a denial is renewed ahead.
         own_forwards: Whether transactions go to the own member's node first; see ``disclosure``.
         begun_series: Series, each with its twin, that are known to have public samples.
@@ -131,9 +133,11 @@ class Session:
     tasks: set[asyncio.Task[None]] = field(default_factory=set)
     """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
-    has_protocol_3: bool = field(
+    expects_protocol_3: bool = field(
         default_factory=lambda: os.environ.get("TWINLEDGER_EXPECT_PROTOCOL_3", "") not in ("", "0")
     )
+    reporters: set[Endpoint] = field(default_factory=set)
+    has_warned_of_lone_word: bool = False
     needs_protocol: bool = False
     own_forwards: bool = False
     begun_series: set[tuple[str, str]] = field(default_factory=set)
@@ -141,13 +145,19 @@ class Session:
     _protocol_known_until: float = 0.0
     _forwards_from: float = 0.0
 
+    @property
+    def has_protocol_3(self) -> bool:
+        """Whether the user or any node has said that it is agreed. It stays true."""
+        return self.expects_protocol_3 or bool(self.reporters)
+
     def knows_protocol(self) -> bool:
         """Returns whether `has_protocol_3` needs no question."""
         return self.has_protocol_3 or monotonic() < self._protocol_known_until
 
-    def note_protocol(self, record: bytes, *, is_believed: bool) -> None:
+    def note_protocol(self, source: Endpoint, record: bytes, *, is_believed: bool = False) -> None:
         """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
-        self.has_protocol_3 |= bool(record) and Protocol.decode(record).version >= 3  # noqa: PLR2004
+        if record and Protocol.decode(record).version >= 3:  # noqa: PLR2004
+            self.reporters.add(source)
         if is_believed:
             self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
 

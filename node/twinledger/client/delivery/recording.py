@@ -192,7 +192,6 @@ class Recorder(Courier):
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         """Moves the series that have just turned private out of the whole queue."""
         if rejection.code is Code.SERIES_IS_PRIVATE:
-            self._session.has_protocol_3 = True
             runs, limits = joined(chain(*self._queue)), self._session.limits
             if names := await write_terms.private_among(self._session, runs, self._timeout_seconds):
                 private = self._private_courier()

@@ -216,7 +216,7 @@ class Delivery(Courier):
                     self._leave_out_run(run, cause, "")
                 else:
                     courier.runs.append(run)
-            await courier.public_among(write_terms.by_twin({each[:2] for each in courier.runs}))
+            await courier.read_terms(write_terms.by_twin({each[:2] for each in courier.runs}))
             await courier.check()
             await courier.deliver(self._commit_segment)
             for run, error in courier.refused:

@@ -73,7 +73,8 @@ class PrivatePlan:
     async def find(self, asked: Privacy) -> None:
         """Decides which series are private, after the twins were compared."""
         staging = self._staging
-        await self._known.refresh(by_twin(staging.series))
+        binds = asked.is_asked or any(each.was_private for each in staging.series.values())
+        await self._known.refresh(by_twin(staging.series), for_public=not binds)
         staging.seen_height = staging.seen_height or self._known.height
         await self._foresee(self._comparison.models.keys() - self._comparison.existing.keys())
         for key, series in staging.series.items():

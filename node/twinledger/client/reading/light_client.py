@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar, cast
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import RETRYABLE
-from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.nodes import Endpoint, RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
 from twinledger.client.proofs import head as head_question
@@ -22,6 +22,7 @@ from twinledger.client.proofs import state as state_question
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.client.reading.single_node import read_claim
 from twinledger.client.reading.truncated_head import detecting_truncation
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.header import BlockHeader
@@ -72,12 +73,14 @@ class VerifiedClaim:
         header: The header of the block that the claim is about.
         height: The height of the head under which it was verified.
         certificate: The certificate of that head.
+        source: The node that sent it.
     """
 
     claim: Any
     header: BlockHeader
     height: int
     certificate: bytes
+    source: Endpoint
 
 
 @frozen
@@ -235,6 +238,7 @@ class LightClient:
             )
             values |= {each.key: each.value for each in answer.claim.values}
             height = answer.height
+            self.session.note_protocol(answer.source, values.get(PROTOCOL_KEY) or b"")
         return values, height
 
     async def ask_several(
@@ -445,7 +449,7 @@ async def _verified(
     at_head: bool,
 ) -> VerifiedClaim:
     """Verifies a node's claim; that of a small twin costs less than handing it to a thread."""
-    verify = partial(_verify_claim, raw, question, trust, certificate, at_head)
+    verify = partial(_verify_claim, node.endpoint, raw, question, trust, certificate, at_head)
     if question.kind != "twin" or len(raw) > _SMALL_CLAIM_BYTES:
         return await _check_in_thread(node, verify)
     try:
@@ -471,7 +475,12 @@ def signed_at_s(certificate: bytes) -> int:
 
 
 def _verify_claim(
-    raw: bytes, question: Question, trust: TrustState, certificate: bytes, at_head: bool
+    source: Endpoint,
+    raw: bytes,
+    question: Question,
+    trust: TrustState,
+    certificate: bytes,
+    at_head: bool,
 ) -> VerifiedClaim:
     claim, header = light_client.check_bare_claim(raw, trust)
     height = trust.size - 1
@@ -480,4 +489,4 @@ def _verify_claim(
     if at_head and header.height != height:
         detail = f"it is of height {header.height}, not of the newest certified {height}"
         raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
-    return VerifiedClaim(claim, header, height, certificate)
+    return VerifiedClaim(claim, header, height, certificate, source)

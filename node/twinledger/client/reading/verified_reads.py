@@ -270,7 +270,6 @@ class VerifiedReads:
                 raw = (await light.state([PROTOCOL_KEY], timeout_seconds))[0][PROTOCOL_KEY]
             version = Protocol.decode(raw).at(height) if raw else version
             self._protocol = height, version
-            self._session.note_protocol(raw or b"", is_believed=False)
         if version < _PRIVATE_SERIES_SINCE:
             return None
         with suppress_codes(Code.ACCESS_DENIED):  # likewise
@@ -445,7 +444,6 @@ class VerifiedReads:
         if proven := await verified_access.state_unless_denied(self._light, keys, timeout_seconds):
             state, height = proven
             raw = state[PROTOCOL_KEY]
-            self._session.note_protocol(raw or b"", is_believed=False)
             protocol = GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
         else:
             # Everyone may read both records. But until the protocol first changes, its record is

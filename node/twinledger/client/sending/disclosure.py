@@ -7,7 +7,7 @@ to null, so it has no value in it. A sample counts as a value for its series' na
 If the transaction is declared public, only a path that is still private counts.
 
 The own member's node is asked, since another could deny that a path is private. Only if that one
-does not answer is the recipient's word taken, and about samples it is not enough (``trusted``).
+does not answer is the recipient's word taken, and about samples only as ``trusted`` allows.
 
 Under protocol 3 a series can turn private at any time. So samples need a further question each time
 (``write_terms``), also if they are declared public. The members can also agree on that protocol at
@@ -84,8 +84,6 @@ _PATH_WORK: Final = 600
 _OWN_SECONDS: Final = LATE_SECONDS / 2
 _OTHER_SECONDS: Final = LATE_SECONDS * 2
 """How long the own member's node, and the recipient, may take for each step of catching up."""
-_THIRD_SECONDS_MIN: Final = 0.25
-"""The least time for other members, so that a recipient cannot silence them by being slow."""
 _SPARED_SECONDS: Final = 15.0
 """How long the own member's node is not asked after it failed to answer."""
 _NULL: Final = value_pb2.Value(null_value=True)
@@ -144,10 +142,14 @@ class PlainValues:
         self.put: TwinPath | None = self._first_meeting(PutPaths(puts)) if puts else None
 
     def _note_samples(self, index: int, operation: Operation) -> None:
-        for twin_id, path in _series_with_values(operation):
-            self.series.setdefault((twin_id, path.removeprefix(SERIES)), index)
-            if not self.is_public:
-                self.paths.setdefault((twin_id, path), index)
+        message = getattr(operation, operation.WhichOneof("kind") or "")
+        is_record = operation.HasField("record")
+        # A withdrawal has no new value, but it does carry samples of its series.
+        has_new_values = is_record or any(each.HasField("new_value") for each in message.changes)
+        for name in [each.series for each in message.batches] if is_record else [message.series]:
+            self.series.setdefault((message.twin_id, name), index)
+            if has_new_values and not self.is_public:
+                self.paths.setdefault((message.twin_id, SERIES + name), index)
 
     def _first_meeting(self, puts: PutPaths) -> TwinPath | None:
         for twin_id, path in self.paths:
@@ -202,9 +204,11 @@ class Disclosure:
         paths = [path for each in every for path in each.paths]
         private = await self._private(node, paths, seconds, any(each.series for each in every))
         self._public.add(path for path in paths if path not in private)
-        series = await self._private_series({it for each in every for it in each.series}, seconds)
+        series = await self._private_series(
+            node, {it for each in every for it in each.series}, seconds
+        )
         return [
-            not (each.put or await self._may_turn_private(each, seconds))
+            not (each.put or await self._may_turn_private(node, each, seconds))
             and private.isdisjoint(each.paths)
             and series.isdisjoint(each.series)
             for each in every
@@ -272,7 +276,8 @@ class Disclosure:
 
     def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
-        self._session.has_protocol_3 |= error.code is Code.SERIES_IS_PRIVATE
+        if error.code is Code.SERIES_IS_PRIVATE:
+            self._session.reporters.add(node.endpoint)
         if isinstance(error, NotAccepted) and kept_out_operation(error) is not None:
             return KeptOut.of(error, transaction_id, is_final=self._session.is_own(node.endpoint))
         return error
@@ -300,8 +305,8 @@ class Disclosure:
             await self._ask_others_for_protocol(node, deadline.remaining)
         if not session.has_protocol_3:
             return True
-        seconds = deadline.remaining
-        return (await trusted.trusted_answers(session, has_receipt, bool.to_bytes, seconds))[0]
+        question = session, has_receipt, bool.to_bytes, deadline.remaining
+        return (await trusted.trusted_answers(*question, takes_lone_word=True, recipient=node))[0]
 
     async def _refusal(
         self, node: RemoteNode, values: PlainValues, seconds: float
@@ -321,25 +326,27 @@ class Disclosure:
                 if path.startswith(SERIES):
                     subject += f": it has the name of a private property. {HOW_TO_PUBLISH}"
                 return kept_out(Code.PROPERTY_IS_PRIVATE, operation, subject)
-        for twin_id, name in sorted(await self._private_series(values.series, seconds)):
+        for twin_id, name in sorted(await self._private_series(node, values.series, seconds)):
             subject = f"{name} of {twin_id} was not sent"
             return kept_out(Code.SERIES_IS_PRIVATE, values.series[twin_id, name], subject)
-        if await self._may_turn_private(values, seconds):
+        if await self._may_turn_private(node, values, seconds):
             subject = "its transaction may make it private: send the samples separately"
             return kept_out(Code.SERIES_IS_PRIVATE, min(values.series.values()), subject)
         return None
 
     async def _private_series(
-        self, series: Collection[tuple[str, str]], seconds: float
+        self, node: RemoteNode, series: Collection[tuple[str, str]], seconds: float
     ) -> set[tuple[str, str]]:
         if not (series and self._session.has_protocol_3):
             return set()
-        return await write_terms.private_among(self._session, series, seconds)
+        return await write_terms.private_among(self._session, series, seconds, node)
 
-    async def _may_turn_private(self, values: PlainValues, seconds: float) -> bool:
+    async def _may_turn_private(
+        self, node: RemoteNode, values: PlainValues, seconds: float
+    ) -> bool:
         if not (values.rebinding and values.series and self._session.has_protocol_3):
             return False
-        question = values.rebinding, values.series, seconds
+        question = values.rebinding, values.series, seconds, node
         return not await write_terms.stay_public(self._session, *question)
 
     def _own_if_up(self) -> RemoteNode | None:
@@ -384,11 +391,11 @@ class Disclosure:
         return (await asyncio.gather(asking, others))[0]
 
     async def _ask_others_for_protocol(self, recipient: RemoteNode, seconds: float) -> None:
-        seconds = min(LATE_SECONDS, max(_THIRD_SECONDS_MIN, seconds / 5))
         await trusted.ask_besides(
             self._session,
-            recipient,
-            lambda node: self._ask_protocol(node, Deadline(seconds), seconds, catches_up=False),
+            self._session.member_of(recipient.endpoint),
+            lambda node, left: self._ask_protocol(node, Deadline(left), left, catches_up=False),
+            seconds,
         )
 
     def _own_node(self) -> RemoteNode | None:
@@ -447,7 +454,7 @@ class Disclosure:
         async def ask() -> int:
             timeout = min(step_seconds, deadline.remaining)
             agreed = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=timeout)
-            self._session.note_protocol(agreed.protocol, is_believed=False)
+            self._session.note_protocol(node.endpoint, agreed.protocol)
             return agreed.height
 
         # A leader can withhold the height, which must not cut short the other answer.
@@ -486,14 +493,6 @@ async def _read_height(node: RemoteNode, seconds: float) -> int:
 
 async def _reach(node: RemoteNode, height: int, seconds: float) -> None:
     await node.ledger.GetHead(pb.GetHeadRequest(min_height=height), timeout=seconds)
-
-
-def _series_with_values(operation: Operation) -> list[TwinPath]:
-    message = getattr(operation, operation.WhichOneof("kind") or "")
-    if operation.HasField("record"):
-        return [(message.twin_id, SERIES + each.series) for each in message.batches]
-    has_values = any(each.HasField("new_value") for each in message.changes)
-    return [(message.twin_id, SERIES + message.series)] if has_values else []
 
 
 def _as_properties(path: str) -> list[str]:

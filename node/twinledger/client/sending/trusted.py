@@ -3,13 +3,15 @@
 A proof would have to wait for certification, and a writer may lack the right to one. So an answer
 is the word of the own member's node, or else of so many members that one of them is honest.
 
-A ledger before protocol 3 must stay usable through a single node. So fewer members are enough to
-deny that protocol, if no more answer and nobody has ever told this client of it.
+Public samples must get through a single node, though. So one member's lone word lets them go out if
+no other member answers, and neither another member nor the user has ever told of protocol 3.
+Refusing would protect nothing: that member could have denied the protocol from the start.
 """
 
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, TypeVar
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Deadline, Pauses
@@ -21,6 +23,8 @@ from twinledger.client.connection.failures import (
 )
 from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
@@ -32,6 +36,12 @@ _TOO_FEW: Final = (
     "too few members' nodes agree on who may get the samples;"
     " this client needs your member's node, or those of several others"
 )
+_LONE_WORD: Final = (
+    "only {} says which series are private, and could lie to get their samples."
+    " Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes."
+)
+_OTHERS_SECONDS_MIN: Final = 0.25
+"""The least time for other members, so that a recipient cannot silence them by being slow."""
 _SPARED_SECONDS: Final = 15.0
 """How long a node that has failed is asked last."""
 
@@ -51,7 +61,7 @@ async def ask_protocol(session: Session) -> RemoteNode | None:
         try:
             request = GetConsortiumRequest()
             answer = await node.consortium.GetConsortium(request, timeout=LATE_SECONDS / 2)
-            session.note_protocol(answer.protocol, is_believed=True)
+            session.note_protocol(node.endpoint, answer.protocol, is_believed=True)
         except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
             _failure(session, node, error)
             continue
@@ -60,18 +70,35 @@ async def ask_protocol(session: Session) -> RemoteNode | None:
     return None
 
 
-async def ask_besides(
-    session: Session, recipient: RemoteNode, call: Callable[[RemoteNode], Awaitable[None]]
-) -> None:
-    """Calls as many members as must agree with a recipient, and all others if one of them fails.
+async def reports_protocol_3(session: Session, node: RemoteNode, seconds: float) -> bool:
+    """Asks a node for the protocol, and returns whether it has ever reported protocol 3."""
+    answer = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=seconds)
+    session.note_protocol(node.endpoint, answer.protocol)
+    return node.endpoint in session.reporters
 
-    Nodes that have just failed are left out.
+
+def is_protocol_3_confirmed(session: Session) -> bool:
+    """Returns whether protocol 3 is more than the claim of one among several other members."""
+    if session.expects_protocol_3 or any(map(session.is_own, session.reporters)):
+        return True
+    return len({*map(session.member_of, session.reporters)}) >= min(2, _enough_members(session))
+
+
+async def ask_besides(
+    session: Session,
+    member: str,
+    call: Callable[[RemoteNode, float], Awaitable[object]],
+    seconds: float,
+) -> bool:
+    """Calls as many members as must agree with one, and all others if one of them fails.
+
+    Returns whether any answered, in a part of `seconds`. Nodes that have just failed are left out.
     """
-    answered, enough = {session.member_of(recipient.endpoint)}, _enough_members(session)
+    answered, enough = {member}, _enough_members(session)
 
     async def ask(node: RemoteNode) -> None:
         try:
-            await call(node)
+            await call(node, min(LATE_SECONDS, max(_OTHERS_SECONDS_MIN, seconds / 5)))
             answered.add(session.member_of(node.endpoint))
         except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
             _failure(session, node, error)
@@ -85,6 +112,7 @@ async def ask_besides(
     for group in (nodes[: enough - 1], nodes[enough - 1 :]):
         if len(answered) < enough:
             await asyncio.gather(*map(ask, group))
+    return len(answered) > 1
 
 
 async def trusted_answers(
@@ -93,13 +121,21 @@ async def trusted_answers(
     substance: Callable[[_Answer], bytes],
     seconds: float | None,
     members: int | None = None,
+    *,
+    takes_lone_word: bool = False,
+    recipient: RemoteNode | None = None,
 ) -> list[_Answer]:
-    """Returns the own member's answer, or those of enough `members` with the same substance."""
+    """Returns the own member's answer, or those of enough `members` with the same substance.
+
+    If it `takes_lone_word` for samples to a `recipient`, that must be the recipient's word.
+    """
     deadline, pauses = Deadline(session.seconds(seconds)), Pauses(session.nodes)
     while True:
         votes: dict[bytes, dict[str, _Answer]] = {}
         failures = []
-        for node in _in_order(session):
+        lone = await _lone_member(session, recipient, deadline) if takes_lone_word else None
+        # The lone member comes first, so that no other's answer is passed over.
+        for node in sorted(_in_order(session), key=lambda n: session.member_of(n.endpoint) != lone):
             try:
                 answer = await call(node, min(ATTEMPT_SECONDS, deadline.remaining / 2))
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
@@ -108,6 +144,9 @@ async def trusted_answers(
                     raise failures[-1] from None
                 continue
             if session.is_own(node.endpoint):
+                return [answer]
+            if session.member_of(node.endpoint) == lone and not is_protocol_3_confirmed(session):
+                _warn_of_lone_word(session, recipient)
                 return [answer]
             alike = votes.setdefault(substance(answer), {})
             alike[session.member_of(node.endpoint)] = answer
@@ -119,6 +158,34 @@ async def trusted_answers(
         if RETRYABLE.isdisjoint(it.code for it in failures) or pause_seconds >= deadline.remaining:
             raise failures[0]
         await asyncio.sleep(pause_seconds)
+
+
+async def _lone_member(
+    session: Session, recipient: RemoteNode | None, deadline: Deadline
+) -> str | None:
+    """Returns the only member that has reported protocol 3, if no other answers.
+
+    Raises:
+        LedgerError: CONNECTION_LOST if the recipient is among the silent ones, so that it is left.
+    """
+    ask = partial(reports_protocol_3, session)
+    if not session.has_protocol_3:
+        await session.ask(ask, deadline.remaining)
+    if not session.reporters or is_protocol_3_confirmed(session):
+        return None
+    [member] = {*map(session.member_of, session.reporters)}
+    if await ask_besides(session, member, ask, deadline.remaining):
+        return None
+    if recipient and session.member_of(recipient.endpoint) != member:
+        raise LedgerError(Code.CONNECTION_LOST, _TOO_FEW)
+    return member
+
+
+def _warn_of_lone_word(session: Session, recipient: RemoteNode | None) -> None:
+    if recipient and not session.has_warned_of_lone_word:
+        session.has_warned_of_lone_word, member = True, session.member_of(recipient.endpoint)
+        finding = Finding("PRIVACY_UNCONFIRMED", _LONE_WORD.format(member), member=member)
+        warn([finding], may_raise=False)
 
 
 def _enough_members(session: Session) -> int:

@@ -6,7 +6,7 @@ however many series it has, and a change has only its twin read again.
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import zip_longest
 from typing import Final, NamedTuple, TypeAlias
 
@@ -15,13 +15,17 @@ import grpc
 from twinledger.client.connection.failures import RETRYABLE, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.sending.trusted import trusted_answers
+from twinledger.client.sending.trusted import (
+    is_protocol_3_confirmed,
+    reports_protocol_3,
+    trusted_answers,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.twins.private.collections import collection_id, first_kept_day
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
-from twinledger.v1.ledger_service_pb2 import SimulateRequest
+from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest, SimulateRequest
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record
 
@@ -130,7 +134,7 @@ class KnownTerms:
 
     Attributes:
         twins: The terms by twin. They hold until the next `refresh`.
-        height: Their height.
+        height: Their height; 0 if they are good only for sending in public.
         time_us: The earliest time of the next block.
         subjects: The readers that would stand for the writer.
         models: The registered models that the terms name.
@@ -146,8 +150,13 @@ class KnownTerms:
         *,
         binds: bool = False,
         corrects: bool = False,
+        recipient: RemoteNode | None = None,
     ) -> None:
-        self._session, self._seconds = session, seconds
+        """With a `recipient`, the terms only decide whether it gets public samples."""
+        self._session, self._seconds, self._recipient = session, seconds, recipient
+        self._for_public = False
+        self._is_doubtful = False
+        """Whether an answer may be one member's word. No later `refresh` builds on it."""
         self._question = pb.GetWriteTermsRequest(
             binds=binds, corrects=corrects, co_authors=co_authors
         )
@@ -164,10 +173,23 @@ class KnownTerms:
         self._collections = set[str]()
         self._count = 0
 
-    async def refresh(self, wanted: Wanted) -> None:
-        """Has the terms of some series include all that was acknowledged before."""
-        if self._count > _SERIES_MAX:
+    async def refresh(self, wanted: Wanted, *, for_public: bool = False) -> None:
+        """Has the terms of some series include all that was acknowledged before.
+
+        `for_public` says that the caller sends in public whatever is not private. A lone word can
+        then be enough, if it makes all of the series public.
+        """
+        self._for_public = for_public
+        await self._read(wanted)
+        if self._is_doubtful and not self._recipient:
+            terms = (self.twins[it].series[name] for it in wanted for name in wanted[it])
+            if any(each.is_private or each.bindings for each in terms):
+                await self.refresh(wanted)
+
+    async def _read(self, wanted: Wanted) -> None:
+        if self._is_doubtful or self._count > _SERIES_MAX:
             self._forget_all()
+            self._is_doubtful = False
         for twin_id, name in self.unsettled:
             if twin := self.twins.get(twin_id):
                 twin.series.pop(name, None)
@@ -225,17 +247,45 @@ class KnownTerms:
         request = pb.GetWriteTermsRequest(twins=twins, collections=collections, since=self.height)
         request.MergeFrom(self._question)
 
-        async def call(node: RemoteNode, seconds: float) -> pb.GetWriteTermsResponse:
-            answer = await node.segments.GetWriteTerms(request, timeout=seconds)
-            sizes = [len(each.series) for each in answer.twins]
-            if answer.height < self.height or sizes != [len(each.series) for each in twins]:
-                raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
-            return answer
-
-        answers = await trusted_answers(self._session, call, _substance, self._seconds)
-        answers[0].height = min(each.height for each in answers)
+        answers = await trusted_answers(
+            self._session,
+            partial(self._answer_of, request),
+            self._substance,
+            self._seconds,
+            takes_lone_word=self._for_public,
+            recipient=self._recipient,
+        )
+        answers[0].height = 0 if self._is_doubtful else min(each.height for each in answers)
         answers[0].time_us = min(each.time_us for each in answers)
         return answers[0]
+
+    async def _answer_of(
+        self, request: pb.GetWriteTermsRequest, node: RemoteNode, seconds: float
+    ) -> pb.GetWriteTermsResponse:
+        sizes = [len(each.series) for each in request.twins]
+        self._is_doubtful |= self._for_public and not is_protocol_3_confirmed(self._session)
+        try:
+            answer = await node.segments.GetWriteTerms(request, timeout=seconds)
+        except grpc.aio.AioRpcError as error:
+            if not (self._is_doubtful and error.code() is grpc.StatusCode.UNIMPLEMENTED):
+                raise
+            # Its release stops before protocol 3 begins. So if it keeps up, all series are public.
+            newest = await node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=seconds)
+            await node.ledger.GetHead(GetHeadRequest(min_height=newest.height), timeout=seconds)
+            twins = [pb.TwinWriteTerms(series=[pb.SeriesWriteTerms()] * each) for each in sizes]
+            return pb.GetWriteTermsResponse(twins=twins)
+        if answer.height < self.height or sizes != [len(each.series) for each in answer.twins]:
+            raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
+        if _shows_private_series(answer):
+            self._session.reporters.add(node.endpoint)
+        return answer
+
+    def _substance(self, answer: pb.GetWriteTermsResponse) -> bytes:
+        if self._is_doubtful and not _shows_private_series(answer):
+            return b""  # so that nodes of all releases agree
+        copy = pb.GetWriteTermsResponse.FromString(answer.SerializeToString())
+        copy.height = copy.time_us = 0
+        return copy.SerializeToString()
 
     def _note(self, named: pb.NamedSeries, answer: pb.TwinWriteTerms) -> None:
         twin = self.twins.setdefault(twin_id := named.twin_id, KnownTwin())
@@ -253,18 +303,22 @@ class KnownTerms:
                 self._count += 1
 
 
-def _substance(answer: pb.GetWriteTermsResponse) -> bytes:
-    copy = pb.GetWriteTermsResponse.FromString(answer.SerializeToString())
-    copy.height = copy.time_us = 0
-    return copy.SerializeToString()
+def _shows_private_series(answer: pb.GetWriteTermsResponse) -> bool:
+    return any(
+        twin.number or any(it.is_private or it.bindings or it.resembles for it in twin.series)
+        for twin in answer.twins
+    )
 
 
 async def private_among(
-    session: Session, series: Collection[tuple[str, str]], seconds: float | None
+    session: Session,
+    series: Collection[tuple[str, str]],
+    seconds: float | None,
+    recipient: RemoteNode | None = None,
 ) -> set[tuple[str, str]]:
     """Returns those of some series, each with its twin, that take no public samples."""
-    known = KnownTerms(session, seconds)
-    await known.refresh(by_twin(series))
+    known = KnownTerms(session, seconds, recipient=recipient)
+    await known.refresh(by_twin(series), for_public=True)
     return {it for it in series if known.twins[it[0]].series[it[1]].is_private}
 
 
@@ -273,6 +327,7 @@ async def stay_public(
     operations: Sequence[Operation],
     series: Collection[tuple[str, str]],
     seconds: float | None,
+    recipient: RemoteNode,
 ) -> bool:
     """Returns whether series take a public zero after operations, whose values are left out."""
     trial = [Operation.FromString(each.SerializeToString()) for each in operations]
@@ -286,13 +341,19 @@ async def stay_public(
 
     async def code_of(node: RemoteNode, seconds: float) -> str:
         try:
-            return (await node.ledger.Simulate(request, timeout=seconds)).receipt.code
+            code = (await node.ledger.Simulate(request, timeout=seconds)).receipt.code
         except grpc.aio.AioRpcError as error:
             if (code := from_answer(error, node.address).code) in RETRYABLE:
                 raise
+        if code == Code.SERIES_IS_PRIVATE:
+            session.reporters.add(node.endpoint)
+        if not code or is_protocol_3_confirmed(session):
             return code
+        return code if await reports_protocol_3(session, node, seconds) else ""
 
-    codes = await trusted_answers(session, code_of, str.encode, seconds)
+    codes = await trusted_answers(
+        session, code_of, str.encode, seconds, takes_lone_word=True, recipient=recipient
+    )
     return not any(codes)
 
 

@@ -116,7 +116,7 @@ def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clin
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).has_protocol_3 = False
+            session_of(ledger).reporters.clear()
             await ledger.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 2.0)]})
 
     asyncio.run(write())
@@ -135,8 +135,10 @@ def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).has_protocol_3 = False
-            session_of(ledger).note_protocol(b"", is_believed=True)
+            session_of(ledger).reporters.clear()
+            session_of(ledger).note_protocol(
+                session_of(ledger).nodes.current.endpoint, b"", is_believed=True
+            )
             await ledger.twins.record(twin, {"word": [(site.now, SECRET)]})
 
     with monkeypatch.context() as patch:

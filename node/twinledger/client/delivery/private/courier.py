@@ -27,7 +27,7 @@ from twinledger.client.plans.consequences.readers import left_out
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.sending.trusted import reports_protocol_3
 from twinledger.client.sending.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
@@ -79,19 +79,21 @@ class PrivateCourier:
         self.binds: list[Operation] = []
 
     async def public_among(self, wanted: Wanted) -> set[Series]:
-        """Reads the terms of some series, as `check` needs them. Returns those that stay public."""
+        """Does `read_terms`, and returns the series that stay public. They must get no `runs`."""
+        await self.read_terms(wanted, for_public=not self._privacy.is_asked)
+        unsettled = () if self._privacy.is_asked else self.terms.unsettled
+        return {it for it in unsettled if not self.terms.twins[it[0]].series[it[1]].is_private}
+
+    async def read_terms(self, wanted: Wanted, *, for_public: bool = False) -> None:
+        """Reads the terms of some series, as `check` needs them."""
         session, terms = self._writer.session, self.terms
         if self._privacy.is_asked and not session.has_protocol_3:
             await session.linearize(self._seconds)
-            agreed = (await session.read(read_consortium, self._seconds)).protocol
-            if agreed is None or agreed.version < 3:  # noqa: PLR2004
+            if not await session.read(partial(reports_protocol_3, session), self._seconds):
                 raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
-            session.has_protocol_3 = True
-        await terms.refresh(wanted)
+        await terms.refresh(wanted, for_public=for_public)
         if self._seen_height is None:
             self._seen_height = terms.height
-        unsettled = () if self._privacy.is_asked else terms.unsettled
-        return {it for it in unsettled if not terms.twins[it[0]].series[it[1]].is_private}
 
     @property
     def chooser(self) -> Chooser:
@@ -161,7 +163,7 @@ class PrivateCourier:
         """Makes `runs` of all that is left, and reads their terms."""
         runs = joined(self.left())
         self.runs = [*runs.values()]
-        await self.public_among(by_twin(runs))
+        await self.read_terms(by_twin(runs))
 
     def _note_failures(self) -> None:
         if not self._failures:

@@ -68,7 +68,7 @@ async def _new_among(
     if not unknown or current_consent().public:
         return {}
     known = KnownTerms(session, seconds, binds=True)
-    await known.refresh(by_twin(unknown))
+    await known.refresh(by_twin(unknown), for_public=True)
     terms = {it: known.twins[it[0]].series[it[1]] for it in unknown}
     if len(session.begun_series) > PATHS_MAX:
         session.begun_series.clear()

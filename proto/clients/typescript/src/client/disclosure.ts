@@ -10,7 +10,7 @@
  * series, which is GetWriteTerms, is asked for every transaction.
  *
  * The own member's node is asked, since another could deny that a path is private. If that one does
- * not answer, the recipient is asked, and about samples its word is not enough (trusted.ts).
+ * not answer, the recipient is asked, and about samples it is believed as trusted.ts allows.
  */
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -314,13 +314,14 @@ async function privateSeries(
         .catch((error) => (error instanceof UnknownMethod ? undefined : Promise.reject(error)));
       if (!answer) {
         // Its release stops before protocol 3 begins.
-        if (await learnProtocol(session, node, each)) await linearize(node, each);
+        if (session.reporters.size || (await learnProtocol(session, node, each)))
+          await linearize(node, each);
         return asked.map(() => false);
       }
       const terms = answer.twins.flatMap((twin) => twin.series);
       if (terms.length !== asked.length)
         fail("ANSWER_UNPROVEN", `${node.address} answered about other series`);
-      session.hasProtocol3 ||= terms.some((it) => it.isPrivate);
+      if (terms.some((it) => it.isPrivate)) session.reporters.add(node);
       return terms.map((it) => it.isPrivate);
     });
     for (const [index, { path }] of asked.entries()) if (flags[index]) hidden.add(path);

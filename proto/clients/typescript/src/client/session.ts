@@ -15,8 +15,12 @@ const { getHead, getReadHeight } = LedgerService.method;
 export class Session {
   /** Those at the newest certified head or, without one, as a node reports them. */
   limits: Consortium["limits"] | undefined;
-  /** Whether the user or any node has said that it is agreed. It stays true. */
-  hasProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
+  /** Whether the user has said that it is agreed. */
+  readonly expectsProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
+  /** The nodes that have ever said so. */
+  readonly reporters = new Set<RemoteNode>();
+  /** False once it has warned, or if only one member has nodes. */
+  warnsOfLoneWord = true;
   /** The time of the newest certified block. */
   #blockTimeUs = 0n;
   /** A height that certainly exists. */
@@ -59,10 +63,10 @@ export class Session {
   }
 
   /** Takes a node's record of the protocol. */
-  noteProtocol(record: Uint8Array): void {
+  noteProtocol(node: RemoteNode, record: Uint8Array): void {
     if (record.length === 0) return;
     const { before, version } = stored(record, fields({ before: int, version: int }), "a protocol");
-    this.hasProtocol3 ||= before >= 3 || version >= 3;
+    if (before >= 3 || version >= 3) this.reporters.add(node);
   }
 
   /** Records that a node has executed a height, and that this client saw it. */

@@ -2,13 +2,12 @@
  * Asks the questions that decide whether a recipient gets a sample. An answer is the word of the own
  * member's node, or else of so many members that one of them is honest.
  *
- * A ledger before protocol 3 must stay usable through a single node. So the recipient's answer counts
- * if too few others give one, and nobody has ever told this client of that protocol.
+ * Public samples must get through a single node, though, so the recipient's lone word can count.
  */
 
 import { fail } from "../core/errors.js";
 import { ConsortiumService } from "../v1/consortium_service_pb.js";
-import { type Attempt, LATE_MS } from "./attempts.js";
+import { type Attempt, LATE_MS, warn } from "./attempts.js";
 import { NotSigned } from "./failures.js";
 import type { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
@@ -19,6 +18,9 @@ export const SPARED_MS = 15_000;
 const TOO_FEW =
   "too few members' nodes agree on who may get the samples; " +
   "this client needs your member's node, or those of several others";
+const LONE_WORD =
+  "says which series are private, and could lie to get their samples. " +
+  "Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.";
 
 /** Returns the answer that counts. Two answers agree if their JSON is the same. */
 export async function trustedAnswer<T>(
@@ -52,21 +54,43 @@ export async function trustedAnswer<T>(
     return node.isOwn || members.size >= enough ? reply : undefined;
   };
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
-    if (group === spared && !session.hasProtocol3) break;
+    if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
+      const lone = (await replies.get(recipient)) as T;
+      if (session.reporters.size && session.warnsOfLoneWord) {
+        session.warnsOfLoneWord = false;
+        warn(`only ${recipient.member} ${LONE_WORD}`);
+      }
+      // Silent nodes make the recipient look late. The next write must not start at them.
+      for (const node of session.nodes.all.filter(isSpared)) session.nodes.demote(node);
+      return lone;
+    }
     const trusted = (await Promise.all(group.map(ask))).find(Boolean);
     if (trusted) return trusted.value;
   }
-  const lone = (await replies.get(recipient)) as T;
-  return session.hasProtocol3 ? fail("CONNECTION_LOST", TOO_FEW) : lone;
+  await replies.get(recipient); // its own error says more
+  return fail("CONNECTION_LOST", TOO_FEW);
 }
 
-/** Returns whether protocol 3 is agreed. It asks a node unless that is known. */
+/**
+ * Returns whether too few votes are enough. They must agree. And either nobody has ever told of
+ * protocol 3, or only the recipient's member has, and no other answers. Refusing would then protect
+ * nothing: that member could have denied the protocol from the start.
+ */
+function takesLoneWord(session: Session, recipient: RemoteNode, votes: Set<string>[]): boolean {
+  const reporting = [...session.reporters].map((node) => node.member);
+  const isAlone = [...reporting, ...(votes[0] ?? [])].every((it) => it === recipient.member);
+  return !session.expectsProtocol3 && votes.length <= 1 && (reporting.length === 0 || isAlone);
+}
+
+/** Returns whether a node reports protocol 3, or that is more than one other member's claim. */
 export async function learnProtocol(session: Session, node: RemoteNode, limit: Limit) {
-  if (!session.hasProtocol3) {
-    const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
-    session.noteProtocol(protocol);
-  }
-  return session.hasProtocol3;
+  const isKnown = [...session.reporters].some(
+    (it, _, [first]) => it === node || it.isOwn || it.member !== first?.member,
+  );
+  if (isKnown || session.expectsProtocol3) return true;
+  const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
+  session.noteProtocol(node, protocol);
+  return session.reporters.has(node);
 }
 
 /** Returns a node of the own member that has not just failed to answer. */
