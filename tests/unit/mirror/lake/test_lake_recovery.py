@@ -245,7 +245,8 @@ def test_a_seal_without_the_series_of_a_lost_erasure_is_fetched_ever_less_often(
     owner.seal_now()
     lose_an_erasure(site, owner)
     owner.copies = {root: None, site.seals[0].root: without(site, site.seals[0].root, site.b)}
-    settle(*[owner] * 4, may_fail=True)
+    for _ in range(12):  # a failure is forgotten ten minutes after its retry was due
+        owner.catch_up(HOUR_US // 12, may_fail=True)
     failures = owner.keeper.work.failures.values()
     assert {(it.delay_us > HOUR_US // 60, "repeat it" in it.problem) for it in failures} == {
         (True, True)

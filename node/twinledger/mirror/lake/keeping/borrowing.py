@@ -7,15 +7,23 @@ from typing import Final
 
 import pyarrow as pa
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import member_of
 from twinledger.ledger.state import StateView
 from twinledger.mirror.lake.keeping import figures, loans, rows
-from twinledger.mirror.lake.keeping.intake import CALLS_MAX, EVERYTHING, note_taken, retry_later
+from twinledger.mirror.lake.keeping.intake import (
+    CALLS_MAX,
+    EVERYTHING,
+    NOTHING,
+    Ranges,
+    note_taken,
+    retry_later,
+)
 from twinledger.mirror.lake.keeping.seal_files import SealCopy, by_segment, fetched, part_of
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
+from twinledger.mirror.lake.statements import among
 from twinledger.segments.judge import Judge
 from twinledger.segments.leaves import Leaf, Omission, SealedCorrection, bad_segment
 from twinledger.twins.private.bindings import find_binding
@@ -84,9 +92,20 @@ class _Borrowing:
         work, at, store, seal = self._work, self._at, self._work.store, self._copy.seal
         files = store.write(Kind.SAMPLES, at, self._tables())
         omissions = {number: list[Omission]() for number in self._wanted}
-        for each in self._omissions:
-            if each.segment in omissions:
-                omissions[each.segment] += self._wanted[each.segment].clip(each)
+        clipped = [
+            part
+            for each in self._omissions
+            if each.segment in omissions
+            for part in self._wanted[each.segment].clip(each)
+        ]
+        whole, parts = self._lent(by_segment(each for each in clipped if each.code == MISSING))
+        lent = by_segment(parts) | dict.fromkeys(whole, EVERYTHING)
+        self._require_within(lent, files + self._corrections)
+        for each in clipped:
+            if each.code == MISSING or (
+                each.segment in lent and any(lent[each.segment].clip(each))
+            ):
+                omissions[each.segment].append(each)
         left_out = sorted(each for group in omissions.values() for each in group)
         if not (files or self._corrections) and left_out == sorted(self._missing):
             return
@@ -100,23 +119,33 @@ class _Borrowing:
             note_taken(work, at, omissions)
             checked = seal.root if self._wants_all else b""
             store.manifest.set_day(at, checked_root=checked)
-            whole = self._note_loan(left_out)
+            loans.note(work, at, seal, whole, parts)
             if self._is_foreign and (absent := {*whole} & {*self._absent}):
                 retry_later(work, at, min(absent), work.now_us)  # its arrival ends the loan
 
-    def _note_loan(self, left_out: list[Omission]) -> list[int]:
-        """Notes all that was wanted and that the seal has, and returns the whole segments."""
-        lacking = by_segment(each for each in left_out if each.code == MISSING)
-
-        def has(number: int, first: int, last: int) -> bool:
-            return not (number in lacking and lacking[number].covers(first, last))
-
+    def _lent(self, lacking: dict[int, Ranges]) -> tuple[list[int], list[Omission]]:
+        """Returns the whole segments, and the parts of others, that are wanted and in the seal."""
         whole = [number for number, keys in self._wanted.items() if keys is EVERYTHING]
-        whole = [each for each in whole if has(each, *key_range(self._entry(each).root))]
-        parts = (each for each in self._missing if self._wanted[each.segment] is not EVERYTHING)
-        parts = (each for each in parts if has(each.segment, each.first_key, each.last_key))
-        loans.note(self._work, self._at, self._copy.seal, whole, parts)
-        return whole
+        wanted = [each for each in self._missing if self._wanted[each.segment] is not EVERYTHING]
+        entries = map(self._entry, lacking.keys() & whole)
+        wanted += (Omission.of_node(it, Code.CONTENT_UNAVAILABLE, it.root) for it in entries)
+        parts = [
+            it._replace(first_key=first, last_key=last)
+            for it in wanted
+            for first, last in lacking.get(it.segment, NOTHING).outside(it.first_key, it.last_key)
+        ]
+        return [each for each in whole if each not in lacking], parts
+
+    def _require_within(self, lent: dict[int, Ranges], files: list[File]) -> None:
+        """Raises BAD_SEGMENT for a row outside the loan, which no dispute would drop."""
+        store = self._work.store
+        partly = sorted(each for each in self._wanted if lent.get(each) is not EVERYTHING)
+        leaves = f"SELECT DISTINCT segment, slot + time_us // {HOUR_US} % {HOURS}"
+        for file in self._work.paced(files if partly else []):
+            found = store.scan(Kind(file.kind), [file], among("segment", partly))
+            for number, key in store.rows(f"{leaves} FROM {found}"):
+                if not lent.get(number, NOTHING).covers(key, key):
+                    raise bad_segment("the seal has samples that it calls missing")
 
     def _tables(self) -> Iterator[pa.Table]:
         for leaves in self._copy.pages():

@@ -63,6 +63,15 @@ class Ranges:
         position = bisect_right(self._firsts, first)
         return position > 0 and last <= self._lasts[position - 1]
 
+    def outside(self, first: int, last: int) -> Iterator[tuple[int, int]]:
+        """Yields the parts of a range that none of them has."""
+        for at in range(bisect_right(self._lasts, first - 1), bisect_right(self._firsts, last)):
+            if first < self._firsts[at]:
+                yield first, self._firsts[at] - 1
+            first = max(self._firsts[at], self._lasts[at] + 1)
+        if first <= last:
+            yield first, last
+
     def clip(self, it: Omission) -> Iterator[Omission]:
         """Yields the parts of an omission that lie within them; a slot's refusal stays whole."""
         start, end = (
@@ -77,6 +86,7 @@ class Ranges:
 
 
 EVERYTHING: Final = Ranges([Omission(0, "", MISSING, 0, INT_MAX, 0)])
+NOTHING: Final = Ranges([])
 
 
 def is_hidden(omission: Omission, hidden: set[int]) -> bool:
@@ -189,11 +199,12 @@ class Intake:
             return 0
         missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
         file, fault = _open(entry, call)
-        if version and not missing and file is not None:  # better than another member's seal
-            work.arrived.setdefault(at, set()).add(number)
+        omissions = [Omission.of_node(entry, fault, entry.root)]
+        is_final = fault is Code.BAD_SEGMENT or is_hidden(omissions[0], batch.hidden)
+        if version and not missing and file is not None and (is_final or _has_a_leaf(file)):
+            work.arrived.setdefault(at, set()).add(number)  # better than another member's seal
             work.changed.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
-        omissions = [Omission.of_node(entry, fault, entry.root)]
         if file is not None:
             try:
                 tables, omissions = self._judge(at, entry, (file, fault), wanted, batch.hidden)
@@ -290,6 +301,10 @@ def _open(entry: SegmentEntry, call: Future[bytes]) -> tuple[SegmentFile | None,
         return SegmentFile.of(raw, entry.root, is_original=is_original), fault
     except LedgerError:
         return None, fault
+
+
+def _has_a_leaf(file: SegmentFile) -> bool:
+    return any(not leaf.blank for _, page in file.pages() if page for leaf in page.leaves)
 
 
 def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:

@@ -11,17 +11,27 @@ from typing import Final
 import pyarrow as pa
 
 from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.lake.keeping import erasing
 from twinledger.mirror.lake.keeping.intake import Ranges, is_hidden, retry_later
 from twinledger.mirror.lake.keeping.rows import ints, pc
+from twinledger.mirror.lake.keeping.seal_files import by_segment, fetched
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, UNDONE, DayId, Loan
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.days import Seal
-from twinledger.twins.private.keys import HOURS
+from twinledger.twins.private.keys import HOURS, PART_MASK, key_range
 
 _OF_LOAN: Final = f"{OF_DAY} AND seal = ? AND root = ?"
+_SPANS: Final = (
+    f"SELECT first_segment, last_segment, first_key, last_key FROM loans WHERE {_OF_LOAN}"
+)
+_FORGET_OMISSIONS: Final = f"""DELETE FROM omissions
+    WHERE collection = ?1 AND day = ?2 AND segment BETWEEN ?3 AND ?4 AND code != '{UNDONE}'
+    AND (first_key >= ?5 AND last_key <= ?6 OR code != '{MISSING}' AND last_key >= ?5
+        AND first_key <= ?6 AND first_key | {PART_MASK} = last_key | {PART_MASK})"""
+"""A slot's refusal is taken whole, so it can reach beyond its loan."""
 _ALL_KEYS: Final = (0, INT_MAX)
 
 
@@ -59,16 +69,32 @@ def move(work: Work, at: DayId, loan: Loan, seal: Seal | None) -> None:
     work.changed.add(at)
 
 
-def give_back(work: Work, at: DayId, loan: Loan) -> None:
-    """Drops what came from a seal, and asks for its segments again."""
+def is_in(work: Work, at: DayId, loan: Loan, seal: Seal) -> bool:
+    """Returns whether a seal is well-formed and has all of a loan. Raises as `fetched` does."""
+    manifest, omissions = work.store.manifest, list[Omission]()
+    with suppress_codes(Code.BAD_SEGMENT), fetched(work, at, seal) as copy:
+        for leaves in copy.pages():
+            copy.add_omissions(leaves, omissions)
+        lacking = by_segment(each for each in omissions if each.code == MISSING)
+        return all(
+            list(lacking[number].outside(least, most)) == [(least, most)]
+            for first, last, least, most in manifest.run(_SPANS, *at, loan.seal, loan.root)
+            for number in range(first, last + 1)
+            if number in lacking
+        )
+    return False
+
+
+def give_back(work: Work, at: DayId, loan: Loan, *, may_return: bool) -> None:
+    """Drops what came from a seal, and asks for its segments again.
+
+    With `may_return`, that seal remains the day's source for the segments that do not come.
+    """
     manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
     whole, parts = list[int](), defaultdict[int, list[Omission]](list)
-    spans = f"SELECT first_segment, last_segment, first_key, last_key FROM loans WHERE {_OF_LOAN}"
     with manifest.transaction(), erasing.recounting(work, [at]):
-        for first, last, *keys in manifest.run(spans, *its_id):
-            query = f"""DELETE FROM omissions WHERE {OF_DAY} AND segment BETWEEN ? AND ?
-                AND first_key >= ? AND last_key <= ? AND code != ?"""
-            manifest.run(query, *at, first, last, *keys, UNDONE)
+        for first, last, *keys in manifest.run(_SPANS, *its_id):
+            manifest.run(_FORGET_OMISSIONS, *at, first, last, *keys)
             if tuple(keys) == _ALL_KEYS:
                 whole += range(first, last + 1)
             else:
@@ -79,6 +105,11 @@ def give_back(work: Work, at: DayId, loan: Loan) -> None:
         for each in (it for group in parts.values() for it in group if not is_hidden(it, hidden)):
             manifest.insert("omissions", (*at, *each))
             retry_later(work, at, each.segment, work.now_us)
+        for number in parts:  # pieces would split the refusal of a whole segment
+            missing = Ranges(manifest.omissions(at, "segment = ? AND code = ?", number, MISSING))
+            if not any(missing.outside(*key_range(manifest.entry(at, number).root))):
+                manifest.run(_FORGET_OMISSIONS, *at, number, number, *_ALL_KEYS)
+                whole.append(number)
         for number in whole:
             query = "UPDATE segments SET version = NULL, missed_us = NULL, retry_us = NULL"
             manifest.run(f"{query} WHERE {OF_DAY} AND number = ?", *at, number)
@@ -86,7 +117,7 @@ def give_back(work: Work, at: DayId, loan: Loan) -> None:
         erasing.keep_rows(work, at, partial(_without, whole, ranges))
         manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
         manifest.set_day(at, checked_root=b"")
-        _sum_up(work, at, 0)
+        _sum_up(work, at, loan.seal if may_return else 0)
     work.changed.add(at)
 
 

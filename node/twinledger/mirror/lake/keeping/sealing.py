@@ -8,7 +8,7 @@ from twinledger.ledger.names import member_of
 from twinledger.mirror.lake.holding import sealed_segments
 from twinledger.mirror.lake.keeping import loans
 from twinledger.mirror.lake.keeping.borrowing import borrow, disputes, is_discredited, may_borrow
-from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, fetched, own_leaves
+from twinledger.mirror.lake.keeping.seal_files import Verdict, compare, own_leaves
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind, Loan
 from twinledger.mirror.lake.messages import SealRequest
@@ -35,6 +35,8 @@ class Sealing:
         self._borrowed: dict[DayId, bytes] = {}
         self._verdicts: dict[DayId, tuple[object, Verdict]] = {}
         """The last verdict that is not final, and what it rested on."""
+        self._spared: dict[tuple[DayId, Loan], Seal] = {}
+        """The last seal that differs from the lake, but cannot replace a loan."""
         self._sent: dict[DayId, int] = {}
         self._replaced: dict[DayId, int] = {}
         """A false seal is replaced only once, so that two mirrors which differ come to rest."""
@@ -87,8 +89,9 @@ class Sealing:
                 self._give_back(at, loan)
             elif loan.is_foreign and is_needless:
                 # The other segments may never come, so the node must still have the seal.
-                with suppress_codes(Code.CONTENT_UNAVAILABLE), fetched(work, at, seal):
-                    self._give_back(at, loan)
+                with suppress_codes(Code.CONTENT_UNAVAILABLE, Code.SERIES_ERASED):
+                    if loans.is_in(work, at, loan, seal):
+                        self._give_back(at, loan, may_return=True)
 
     def _renew_loans(self, at: DayId, record: Day) -> None:
         """Compares with the newest seal each foreign loan whose own can no longer be disputed.
@@ -108,12 +111,14 @@ class Sealing:
             if verdict is Verdict.SAME:
                 with self._manifest.transaction():
                     loans.move(work, at, loan, last)
-            elif verdict is Verdict.FALSE and prevails:
-                self._give_back(at, loan)
-                return
+            elif verdict is Verdict.FALSE and prevails and self._spared.get((at, loan)) != last:
+                if loans.is_in(work, at, loan, last):
+                    self._give_back(at, loan)
+                    return
+                self._spared[at, loan] = last
 
-    def _give_back(self, at: DayId, loan: Loan) -> None:
-        loans.give_back(self._work, at, loan)
+    def _give_back(self, at: DayId, loan: Loan, *, may_return: bool = False) -> None:
+        loans.give_back(self._work, at, loan, may_return=may_return)
         self._borrowed.pop(at, None)
         self._verdicts.pop(at, None)
 
@@ -141,13 +146,11 @@ class Sealing:
             if not self._misses(at, record.seals[-1].segments):
                 return
             seal = work.finish(work.start(NodeCalls.used_seal, at, record))
-            if (
-                seal is None
-                or seal.number <= row.source_seal
-                or self._borrowed.get(at) == seal.root
-            ):
-                return
-            if may_borrow(work, at, seal):
+            if seal is None or seal.number <= row.source_seal or is_discredited(seal, work.member):
+                # A node stops using another member's seal as soon as it has one of its segments.
+                returned = {row.source_seal} - {each.seal for each in self._manifest.loans(at)}
+                seal = next((each for each in record.seals if each.number in returned), None)
+            if seal and self._borrowed.get(at) != seal.root and may_borrow(work, at, seal):
                 borrow(work, at, seal)
                 self._borrowed[at] = seal.root
 
