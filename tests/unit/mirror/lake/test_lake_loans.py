@@ -93,3 +93,21 @@ def test_a_false_seal_that_cannot_replace_a_loan_does_not_end_it(site, owner, re
     forge(site, [Leaf(site.b, [T], [9.0], [2])], [missing(1, site.a)], cut)
     wait(reader)
     assert reader.values() == [1.0, 2.0]
+
+
+def test_a_member_s_newer_seal_outweighs_the_one_that_it_replaces(site, owner):
+    owner.copies[site.record({site.a: [(T, 1.0)]})] = None
+    for value in (9.0, 1.0):
+        forge(site, [Leaf(site.a, [T], [value], [1])])
+        wait(owner)
+    assert (owner.values(), site.seals[-1].number) == ([1.0], 2)
+
+
+def test_the_second_of_two_false_seals_is_replaced(site, owner, reader):
+    site.record({site.a: [(T, 1.0)]})
+    forge(site, [Leaf(site.a, [T], [9.0], [1])])
+    wait(reader)
+    forge(site, [Leaf(site.a, [T], [8.0], [1])])
+    wait(owner)
+    wait(reader)
+    assert (site.seals[-1].number, answers(site)) == (3, CONFIRMED)

@@ -142,8 +142,8 @@ class _Borrowing:
         partly = sorted(each for each in self._wanted if lent.get(each) is not EVERYTHING)
         leaves = f"SELECT DISTINCT segment, slot + time_us // {HOUR_US} % {HOURS}"
         for file in self._work.paced(files if partly else []):
-            found = store.scan(Kind(file.kind), [file], among("segment", partly))
-            for number, key in store.rows(f"{leaves} FROM {found}"):
+            scanned = store.scan(Kind(file.kind), [file], among("segment", partly))
+            for number, key in store.rows(f"{leaves} FROM {scanned}"):
                 if not lent.get(number, NOTHING).covers(key, key):
                     raise bad_segment("the seal has samples that it calls missing")
 

@@ -58,10 +58,12 @@ class Sealing:
                 return True
             if self._first_waiting(at) > last.segments and work.may_try("check the seal of", at):
                 with work.attempt("check the seal of", at):
+                    if self._renew_loans(at, record):
+                        return True
                     is_outdated = self._answer(at, last) is Verdict.OUTDATED
-                    self._renew_loans(at, record)
         is_unsealed = owner == work.member and sealed_segments(record, owner) < record.segments
-        if is_unsealed or (is_outdated and owner == work.member):
+        is_unfit = is_outdated or (last is not None and disputes(last, owner))
+        if is_unsealed or (is_unfit and owner == work.member):
             self._seal_if_due(at, record, is_outdated)
         is_unchecked = last is not None and self._manifest.day(at).checked_root != last.root
         return is_unsealed or is_unchecked or self._misses(at, record.segments)
@@ -93,29 +95,29 @@ class Sealing:
                     if loans.is_in(work, at, loan, seal):
                         self._give_back(at, loan, may_return=True)
 
-    def _renew_loans(self, at: DayId, record: Day) -> None:
-        """Compares with the newest seal each foreign loan whose own can no longer be disputed.
+    def _renew_loans(self, at: DayId, record: Day) -> bool:
+        """Compares with the newest seal each loan whose own has left the record.
 
-        One from a lost seal may be the last copy, so only the own member's word outweighs it.
+        Only the own member's word outweighs its earlier word, or a lost seal, whose loan may be the
+        last copy. Returns whether a loan was given back.
         """
         work, last = self._work, record.seals[-1]
+        is_vouched = work.member in last.vouchers
         for loan in self._manifest.loans(at):
-            if (
-                loan.source(record.seals)
-                or not loan.is_foreign
-                or loan.last_segment > last.segments
-            ):
+            is_comparable = loan.last_segment <= last.segments and (loan.is_foreign or is_vouched)
+            if loan.source(record.seals) or not is_comparable:
                 continue
             verdict = self._compare(at, last)
-            prevails = work.member in last.vouchers or (loan.seal and not last.disputed)
+            prevails = is_vouched or (loan.seal and not last.disputed)
             if verdict is Verdict.SAME:
                 with self._manifest.transaction():
                     loans.move(work, at, loan, last)
             elif verdict is Verdict.FALSE and prevails and self._spared.get((at, loan)) != last:
                 if loans.is_in(work, at, loan, last):
                     self._give_back(at, loan)
-                    return
+                    return True
                 self._spared[at, loan] = last
+        return False
 
     def _give_back(self, at: DayId, loan: Loan, *, may_return: bool = False) -> None:
         loans.give_back(self._work, at, loan, may_return=may_return)
