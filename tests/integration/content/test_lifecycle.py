@@ -109,7 +109,8 @@ def test_a_node_that_installs_a_snapshot_resumes_fetches_and_destroys_as_the_sta
             until(lambda: states(author, erased)[READER] == "destroyed")
         assert "replacing the log with a snapshot" in holders.log(READER)
         assert holders.items(READER, erased) == []
-        assert holders.served(AUTHOR, resumed)[-1] == (READER, 2)
+        starts = holders.served(AUTHOR, resumed)  # a transfer may break off and resume again
+        assert min(starts[starts.index((READER, 2)) :]) == (READER, 2)
         assert holders.served(AUTHOR, kept) == [(READER, 0)]
 
 
