@@ -7,6 +7,7 @@ from tests.unit.mirror.lake.looking import CONFIRMED, answers, dispute, forge, o
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.lake.manifest import MISSING
 from twinledger.segments.leaves import Leaf, Omission
+from twinledger.twins.series.corrections import SampleChange
 
 
 def wait(kept):
@@ -111,3 +112,15 @@ def test_the_second_of_two_false_seals_is_replaced(site, owner, reader):
     wait(owner)
     wait(reader)
     assert (site.seals[-1].number, answers(site)) == (3, CONFIRMED)
+
+
+def test_a_correction_loses_its_effect_with_the_one_on_which_it_builds(site, owner, reader):
+    site.record({site.a: [(T, 1.0)]})
+    reader.copies[site.correct(site.a, SampleChange(T, 1.0, 2.0))] = None
+    owner.seal_now()
+    site.correct(site.a, SampleChange(T, 2.0, 3.0))
+    wait(reader)
+    assert reader.values() == [3.0]
+    dispute(site)
+    wait(reader)
+    assert (reader.values(), omitted(reader, site)) == ([1.0], [(2, MISSING)])

@@ -278,3 +278,21 @@ def test_a_dispute_drops_what_came_from_its_seal_and_not_from_a_lost_one(site, o
     reader.copies.clear()
     settle(reader)
     assert reader.values() == [1.25, 2.0, 4.0]
+
+
+def test_an_erasure_that_outlasts_a_recovery_is_not_called_undone(site, owner):
+    site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0)]})
+    site.run(op.erase_series("pump", ["a"]))
+    lose_an_erasure(site, owner)
+    recovery.follow_other_chain(owner.keeper.work)
+    assert (omitted(owner, site, site.a), omitted(owner, site, site.b)) == ([], [(1, MISSING)])
+
+
+def test_the_dispute_of_a_shorter_seal_drops_nothing_of_a_lost_one(site, owner, reader):
+    take_from_a_lost_seal(site, owner, reader)
+    digest = reader.manifest.digest(site.at, 1)
+    forge(site, [Leaf(site.a, [T], [1.25], [1])], segments=1, digest=digest)
+    settle(reader)
+    dispute(site)
+    settle(reader)
+    assert reader.values() == [1.25, 2.0]
