@@ -244,20 +244,51 @@ def test_a_newer_seal_replaces_what_came_from_one_that_it_contradicts(site, read
         assert reader.values() == [value]
 
 
-def test_a_lake_of_version_1_is_read_and_migrated_with_what_it_took_from_a_seal(site, reader):
-    def doubts():
-        with reader.snapshot() as lake:
-            return [each.kind for each in lake.doubts(site.at.collection)]
+def doubts(site, kept):
+    with kept.snapshot() as lake:
+        return [each.kind for each in lake.doubts(site.at.collection)]
 
-    reader.copies[site.record({site.a: [(T, 1.0)]})] = None
-    forge(site, [Leaf(site.a, [T], [9.0], [1])])
+
+@pytest.fixture
+def mixed(site, reader):
+    """A closed lake of version 1, with the last copy of a segment and a seal's false sample."""
+    own = site.record({site.a: [(T, 1.0)], site.b: [(T, 5.0)]})
     reader.catch_up()
+    lent = site.record({site.a: [(T, 2.0)]})
+    reader.copies = {own: None, lent: None}
+    forge(site, [Leaf(site.a, [T, T], [8.0, 9.0], [1, 2])])
+    wait(reader)
     for statement in ("DROP TABLE loans", "PRAGMA user_version = 1"):
         reader.manifest.run(statement)
     reader.keeper.close()
-    assert (reader.values(), doubts()) == ([9.0], ["unconfirmed"])
+    return own, lent
+
+
+def test_a_lake_of_version_1_is_read_and_migrated_with_what_it_took_from_a_seal(
+    site, reader, mixed
+):
+    assert (reader.values(), doubts(site, reader)) == ([1.0, 9.0, 5.0], ["unconfirmed"])
     reader.start()
-    assert (reader.values(), doubts()) == ([9.0], ["unconfirmed"])
-    dispute(site)
-    reader.catch_up()
-    assert (reader.values(), reader.manifest.value("PRAGMA user_version")) == ([], 2)
+    assert (reader.values(), doubts(site, reader)) == ([1.0, 9.0, 5.0], ["unconfirmed"])
+    assert reader.manifest.value("PRAGMA user_version") == 2
+
+
+@pytest.mark.parametrize("event", ["nothing", "a dispute", "another false seal"])
+def test_a_day_of_version_1_gives_up_each_segment_only_for_its_whole_file(
+    site, reader, mixed, event
+):
+    own, lent = mixed
+    reader.start()
+    if event == "a dispute":
+        dispute(site)
+    elif event == "another false seal":
+        forge(site, [Leaf(site.a, [T, T], [7.0, 7.0], [1, 2])])
+    wait(reader)
+    assert reader.values() == [1.0, 9.0, 5.0]
+    assert ("disputed" in doubts(site, reader)) == (event == "a dispute")
+    reader.copies = {own: without(site, own, site.b)}
+    wait(reader)
+    assert (reader.values(), doubts(site, reader)[0]) == ([1.0, 2.0, 5.0], "unconfirmed")
+    reader.copies = {lent: None}
+    wait(reader)
+    assert (reader.values(), doubts(site, reader)) == ([1.0, 2.0, 5.0], [])

@@ -202,7 +202,7 @@ class Intake:
         omissions = [Omission.of_node(entry, fault, entry.root)]
         is_final = fault is Code.BAD_SEGMENT or is_hidden(omissions[0], batch.hidden)
         if version and not missing and file is not None and (is_final or _has_a_leaf(file)):
-            work.arrived.setdefault(at, set()).add(number)  # better than another member's seal
+            work.arrived.setdefault(at, {})[number] = is_final  # better than another member's seal
             work.changed.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         if file is not None:

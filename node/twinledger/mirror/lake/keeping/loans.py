@@ -4,7 +4,7 @@ The rest of that day came from its segments or from another seal, and may have n
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -39,12 +39,7 @@ def note(
     work: Work, at: DayId, seal: Seal, whole: Iterable[int], parts: Iterable[Omission]
 ) -> None:
     """Notes that some whole segments, and some parts of others, come from a seal."""
-    spans = list[list[int]]()
-    for number in sorted(whole):
-        if spans and spans[-1][1] == number - 1:
-            spans[-1][1] = number
-        else:
-            spans.append([number, number, *_ALL_KEYS])
+    spans = _spans(whole)
     spans += ([it.segment, it.segment, it.first_key, it.last_key] for it in parts)
     manifest, source = (
         work.store.manifest,
@@ -53,6 +48,33 @@ def note(
     for each in spans:
         manifest.insert("loans", (*at, *source, *each))
     _sum_up(work, at, seal.number)
+
+
+def _spans(segments: Iterable[int]) -> list[list[int]]:
+    spans = list[list[int]]()
+    for number in sorted(segments):
+        if spans and spans[-1][1] == number - 1:
+            spans[-1][1] = number
+        else:
+            spans.append([number, number, *_ALL_KEYS])
+    return spans
+
+
+def replace_arrived(work: Work, at: DayId, loan: Loan, arrived: set[int]) -> None:
+    """Gives back those of a loan's whole segments that have arrived, and asks for the others."""
+    manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
+    spans = manifest.run(_SPANS, *its_id)
+    segments = {it for first, last, *_ in spans for it in range(first, last + 1)}
+    unasked = f"SELECT number FROM segments WHERE {OF_DAY} AND version AND retry_us IS NULL"
+    with manifest.transaction():
+        for number in segments.intersection(it for (it,) in manifest.run(unasked, *at)):
+            retry_later(work, at, number, work.now_us)
+        if segments & arrived:
+            _drop(work, at, _spans(segments & arrived))
+            manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
+            for each in _spans(segments - arrived):
+                manifest.insert("loans", (*its_id, loan.is_foreign, *each))
+            _sum_up(work, at, manifest.day(at).source_seal)
 
 
 def _sum_up(work: Work, at: DayId, source_seal: int) -> None:
@@ -91,9 +113,17 @@ def give_back(work: Work, at: DayId, loan: Loan, *, may_return: bool) -> None:
     With `may_return`, that seal remains the day's source for the segments that do not come.
     """
     manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
+    with manifest.transaction():
+        _drop(work, at, manifest.run(_SPANS, *its_id))
+        manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
+        _sum_up(work, at, loan.seal if may_return else 0)
+
+
+def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
+    manifest = work.store.manifest
     whole, parts = list[int](), defaultdict[int, list[Omission]](list)
-    with manifest.transaction(), erasing.recounting(work, [at]):
-        for first, last, *keys in manifest.run(_SPANS, *its_id):
+    with erasing.recounting(work, [at]):
+        for first, last, *keys in spans:
             manifest.run(_FORGET_OMISSIONS, *at, first, last, *keys)
             if tuple(keys) == _ALL_KEYS:
                 whole += range(first, last + 1)
@@ -115,9 +145,7 @@ def give_back(work: Work, at: DayId, loan: Loan, *, may_return: bool) -> None:
             manifest.run(f"{query} WHERE {OF_DAY} AND number = ?", *at, number)
         ranges = {number: Ranges(group) for number, group in parts.items()}
         erasing.keep_rows(work, at, partial(_without, whole, ranges))
-        manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
         manifest.set_day(at, checked_root=b"")
-        _sum_up(work, at, loan.seal if may_return else 0)
     work.changed.add(at)
 
 
