@@ -81,7 +81,8 @@ def connect(
             nearest node that answers.
         profile: The chain and the trusted nodes with their certificates, or the path of a profile
             file. A file is rewritten when a certified head commits to other nodes, and the newest
-            verified head is saved beside it, with `.head` appended to the name.
+            verified head is saved beside it, with `.head` appended to the name. A `.protocol` file
+            there notes who has told of protocol 3, also for a profile from `Profile.load`.
         identity: The identity that calls and signs. Without one, nodes answer no call.
         chain_id: The expected chain, 32 bytes or 64 hex digits. Default: the profile's.
         timeout_seconds: The default timeout of each call.
@@ -194,15 +195,14 @@ class _Connector:
             LedgerError: see `connect`.
         """
         session, deadline = self._session, Deadline(self._session.timeout_seconds)
+        if session.profile and session.profile.file:
+            session.keep_reporters_beside(session.profile.file, discovers=self._discover)
         await session.nodes.connect(deadline.remaining / 2, chosen=self._chosen)
         if session.profile is None or session.profile.insecure:
             response = await self._check_chain(deadline)
             self._begin(response.chain_id)
-            # Without TLS, an address is only as trustworthy as the node that reported it.
-            nodes = Consortium.decode(response.record).nodes
-            session.owners = {node.client_address: member for member, node in nodes}
             if self._discover:
-                session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
+                session.nodes.learn(map(Endpoint, session.owners))
         else:
             self._begin(session.chain_id)
             # Run both concurrently, as each costs a round trip.
@@ -225,6 +225,10 @@ class _Connector:
                 detail = f"{node.address} serves {response.chain_id.hex()}"
                 raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
+            if node.endpoint.certificate is None:
+                # Without TLS, an address is only as trustworthy as the node that reported it.
+                nodes = Consortium.decode(response.record).nodes
+                session.owners = {each.client_address: member for member, each in nodes}
             own = [*filter(session.is_own, session.nodes.endpoints)]
             is_believed = node.endpoint in own or not own or node.endpoint.certificate is None
             session.note_protocol(node.endpoint, response.protocol, is_believed=is_believed)

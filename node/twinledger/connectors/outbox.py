@@ -329,7 +329,7 @@ class Outbox:
 
     async def _send(self) -> None:
         """Connects, and sends round after round. It connects anew after any failure."""
-        previous = None
+        reporters = set[str]()
         while True:
             try:
                 async with connect(
@@ -339,9 +339,9 @@ class Outbox:
                     timeout_seconds=_TIMEOUT_SECONDS,
                 ) as ledger:
                     session = writer_of(ledger).session
-                    if previous:  # or a liar could make it forget protocol 3, by causing a failure
-                        session.reporters |= previous.reporters
-                    previous = session
+                    session.reporters.members |= reporters  # a full disk may have lost them
+                    reporters = session.reporters.members
+                    session.keep_reporters_beside(self._path)
                     while True:
                         await self._send_due(ledger)
                         await self._until_due()

@@ -9,7 +9,7 @@ import binascii
 import json
 import tomllib
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -64,6 +64,7 @@ class Profile:
             machine.
         key: The signing key's file, if the profile names one.
         first_node: The id of the node that clients connect to first; empty for the nearest.
+        file: The file from which it was loaded, if any.
     """
 
     chain_id: bytes
@@ -72,6 +73,7 @@ class Profile:
     insecure: bool = False
     key: Path | None = None
     first_node: str = ""
+    file: Path | None = field(default=None, compare=False, repr=False)
 
     @classmethod
     def load(cls, path: str | Path) -> "Profile":
@@ -83,7 +85,7 @@ class Profile:
         path = Path(path)
         try:
             text = plain_text(path.read_bytes()).decode()
-            return _read(tomllib.loads(text), path.resolve().parent)
+            return replace(_read(tomllib.loads(text), path.resolve().parent), file=path.absolute())
         except OSError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"profile {path}: {error.strerror}") from error
         except (ValueError, RecursionError) as error:

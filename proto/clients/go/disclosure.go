@@ -390,7 +390,7 @@ func (l *Ledger) notePrivateSeries(ctx context.Context, recipient *node, series 
 		}
 		for i, each := range terms {
 			if flags[i] = each.IsPrivate; each.IsPrivate {
-				n.hasProtocol3.Store(true)
+				l.noteReporter(n)
 			}
 		}
 		return flags, nil

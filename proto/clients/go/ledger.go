@@ -54,12 +54,14 @@ type Ledger struct {
 
 	expectsProtocol3 bool // whether the user has said that it is agreed
 	membersWithNodes int  // by the profile and one node's word, so it decides only about a warning
+	reportersFile    string
 
 	seen             atomic.Uint64 // the greatest height seen; no read returns an older state
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	unplannedUntil   atomic.Int64  // likewise, when the own member's node does not answer about models
 	loneWordWarning  sync.Once
+	unsavedWarning   sync.Once
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]
 	pending          pendingModels
@@ -96,6 +98,9 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 	l.expectsProtocol3 = cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0"
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {
+		err = l.recallReporters(config.Profile)
+	}
+	if err == nil {
 		err = l.learnChain(ctx)
 	}
 	if err != nil {
@@ -186,7 +191,7 @@ func (l *Ledger) consortium(ctx context.Context, n *node) (*pb.GetConsortiumResp
 		return nil, errorf(ErrAnswerUnproven, "%s: the consortium's record cannot be read", n)
 	}
 	if protocol, _ := canonicalInts(answer.Protocol); max(protocol["/before"], protocol["/version"]) >= 3 {
-		n.hasProtocol3.Store(true)
+		l.noteReporter(n)
 	}
 	return answer, nil
 }

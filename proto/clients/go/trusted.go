@@ -74,11 +74,6 @@ func (l *Ledger) warnOfLoneWord(recipient *node) {
 	}
 }
 
-// reporters returns the nodes that have ever said that protocol 3 is agreed.
-func (l *Ledger) reporters() []*node {
-	return slices.DeleteFunc(slices.Clone(l.nodes), func(n *node) bool { return !n.hasProtocol3.Load() })
-}
-
 // hasProtocol3At reports whether a node has told of protocol 3, or that is more than one other member's claim.
 func (l *Ledger) hasProtocol3At(n *node) bool {
 	reporters := l.reporters()

@@ -15,6 +15,7 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
     LedgerError,
     Operation,
+    Profile,
     SyncLedger,
     Timestamp,
     connect,
@@ -230,6 +231,93 @@ def test_a_member_that_has_told_of_protocol_3_is_not_forgotten_when_it_stops(
             third.refuse = stopping
             is_kept_back(client, secret)
     assert b"a secret" not in liar.received + accomplice.received
+
+
+@pytest.fixture
+def files(site: Site, tmp_path):
+    """A profile with the own node and a liar, its key, and the file of those who told of 3."""
+    with ForeignNode(site, site.node.node_id) as own, ForeignNode(site) as liar:
+        liar.lie = deny_all
+        profile, key = tmp_path / "p.toml", tmp_path / "key"
+        profile_of(own, liar).save(profile)
+        site.admin.save(key)
+        told, line = tmp_path / "p.toml.protocol", f"{site.profile.chain_id.hex()} utility"
+        yield SimpleNamespace(own=own, liar=liar, paths=(profile, key), told=told, line=line)
+
+
+@pytest.mark.parametrize("file", ["new", "torn", "saved on Windows", "unreadable"])
+def test_a_client_that_restarts_and_reaches_only_a_liar_still_knows_of_protocol_3(
+    driver: Driver, secret: Operation, files, file: str
+):
+    if file == "unreadable":
+        files.told.mkdir()
+    elif file == "saved on Windows":
+        files.told.write_bytes(f"{files.line}\r\n".encode("utf-8-sig"))
+    else:
+        if file == "torn":
+            files.told.write_text(files.line[:9])
+        for _ in range(2):
+            with driver.connect(*files.paths, discover=False):
+                assert files.told.read_text().splitlines().count(files.line) == 1
+    files.own.refuse = stopping
+    with driver.connect(*files.paths, discover=False) as client:
+        is_kept_back(client, secret)
+    assert b"a secret" not in files.liar.received
+
+
+@pytest.mark.parametrize("told", ["of another chain", "by a member that it may not ask"])
+def test_public_samples_get_through_one_node_whatever_other_clients_were_told(
+    driver: Driver, ledger: SyncLedger, twin: str, files, told: str
+):
+    files.own.refuse = stopping
+    files.told.write_text(f"{'0' * 64} utility" if told == "of another chain" else files.line)
+    if told != "of another chain":
+        profile_of(files.liar).save(files.paths[0])
+    with driver.connect(*files.paths, discover=False) as client:
+        client.call("submit", operations=messages(op.create_twin(twin), op.record(twin, SAMPLES)))
+    ledger.linearize()
+    assert len(ledger.twins.samples(twin, "pulse")) == 1
+
+
+def test_a_client_that_cannot_note_protocol_3_goes_on_and_says_what_to_do(
+    driver: Driver, twin: str, files, tmp_path, capfd
+):
+    files.told.symlink_to(tmp_path / "no folder" / "file")
+    with (
+        running_driver(driver.language) as captured,
+        captured.connect(*files.paths, discover=False) as client,
+    ):
+        client.call("submit", operations=messages(op.create_twin(twin), op.record(twin, SAMPLES)))
+    assert capfd.readouterr().err.count("Make it writable") == 1
+
+
+@in_python
+@pytest.mark.usefixtures("_one_round")
+def test_a_profile_that_a_program_has_loaded_itself_remembers_too(
+    site: Site, twin: str, secret: Operation, files
+):
+    terms = {"profile": Profile.load(files.paths[0]), "identity": site.admin}
+    with connect_sync(**terms):
+        files.own.refuse = stopping
+    with connect_sync(**terms) as client, pytest.raises(LedgerError, match="too few members"):
+        client.twins.record(twin, SAMPLES)
+    assert b"a secret" not in files.liar.received
+
+
+@in_python
+@pytest.mark.usefixtures("_one_round")
+def test_an_outbox_without_a_profile_file_remembers_protocol_3_when_it_restarts(
+    ledger: SyncLedger, twin: str, files, write, monkeypatch
+):
+    ledger.twins.create(twin)
+    write("outbox", files.own, files.liar)
+    ledger.submit(op.bind_series(twin, ["pulse"], READERS))
+    files.own.refuse = stopping
+    files.liar.received.clear()
+    monkeypatch.setitem(globals(), "TIME_US", TIME_US + 1)  # an outbox skips a repeated reading
+    with pytest.raises(LedgerError, match="too few members"):
+        write("outbox", files.own, files.liar)
+    assert b"a secret" not in files.liar.received
 
 
 def test_a_withdrawal_shows_no_private_value_to_another_member(

@@ -5,6 +5,7 @@ import logging
 import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 from time import monotonic
 from typing import Final, TypeVar
 
@@ -13,6 +14,7 @@ from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadli
 from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.public_paths import PublicPaths
+from twinledger.client.connection.reporters import Reporters
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.consortium.governance.protocol import Protocol
@@ -112,7 +114,7 @@ class Session:
         public_paths: The paths whose plain values any node may get.
         owners: The member at each address, for nodes whose ids it does not know.
         expects_protocol_3: Whether the user has said that it is agreed.
-        reporters: The nodes that have ever said so.
+        reporters: The members that have ever said so.
         has_warned_of_lone_word: Whether the user knows that one of them alone was believed.
         needs_protocol: Whether a writer relies on that, so that a denial is renewed ahead.
         own_forwards: Whether transactions go to the own member's node first; see ``disclosure``.
@@ -136,7 +138,7 @@ class Session:
     expects_protocol_3: bool = field(
         default_factory=lambda: os.environ.get("TWINLEDGER_EXPECT_PROTOCOL_3", "") not in ("", "0")
     )
-    reporters: set[Endpoint] = field(default_factory=set)
+    reporters: Reporters = field(default_factory=Reporters)
     has_warned_of_lone_word: bool = False
     needs_protocol: bool = False
     own_forwards: bool = False
@@ -148,7 +150,7 @@ class Session:
     @property
     def has_protocol_3(self) -> bool:
         """Whether the user or any node has said that it is agreed. It stays true."""
-        return self.expects_protocol_3 or bool(self.reporters)
+        return self.expects_protocol_3 or bool(self.reporters.members)
 
     def knows_protocol(self) -> bool:
         """Returns whether `has_protocol_3` needs no question."""
@@ -157,9 +159,20 @@ class Session:
     def note_protocol(self, source: Endpoint, record: bytes, *, is_believed: bool = False) -> None:
         """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
         if record and Protocol.decode(record).version >= 3:  # noqa: PLR2004
-            self.reporters.add(source)
+            self.note_reporter(source)
         if is_believed:
             self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
+
+    def note_reporter(self, source: Endpoint) -> None:
+        """Notes that a node has told of protocol 3, or of a private series."""
+        self.reporters.add(self.member_of(source))
+
+    def keep_reporters_beside(self, path: Path, *, discovers: bool = True) -> None:
+        """Shares the reporters with earlier and later processes."""
+        endpoints = self.nodes.endpoints
+        self.reporters.warns = not (self.expects_protocol_3 or all(map(self.is_own, endpoints)))
+        askable = {*map(self.member_of, endpoints)}
+        self.reporters.keep_beside(path, self.chain_id, askable, discovers=discovers)
 
     def forward_through(self, endpoint: Endpoint) -> None:
         """Has a node that has just denied protocol 3 get the transactions, if it is the own one."""

@@ -71,17 +71,18 @@ async def ask_protocol(session: Session) -> RemoteNode | None:
 
 
 async def reports_protocol_3(session: Session, node: RemoteNode, seconds: float) -> bool:
-    """Asks a node for the protocol, and returns whether it has ever reported protocol 3."""
+    """Asks a node for the protocol, and returns whether its member has ever reported number 3."""
     answer = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=seconds)
     session.note_protocol(node.endpoint, answer.protocol)
-    return node.endpoint in session.reporters
+    return session.member_of(node.endpoint) in session.reporters.members
 
 
 def is_protocol_3_confirmed(session: Session) -> bool:
     """Returns whether protocol 3 is more than the claim of one among several other members."""
-    if session.expects_protocol_3 or any(map(session.is_own, session.reporters)):
+    members = session.reporters.members
+    if session.expects_protocol_3 or (session.identity and session.identity.member in members):
         return True
-    return len({*map(session.member_of, session.reporters)}) >= min(2, _enough_members(session))
+    return len(members) >= min(2, _enough_members(session))
 
 
 async def ask_besides(
@@ -171,9 +172,9 @@ async def _lone_member(
     ask = partial(reports_protocol_3, session)
     if not session.has_protocol_3:
         await session.ask(ask, deadline.remaining)
-    if not session.reporters or is_protocol_3_confirmed(session):
+    if not session.has_protocol_3 or is_protocol_3_confirmed(session):
         return None
-    [member] = {*map(session.member_of, session.reporters)}
+    [member] = session.reporters.members
     if await ask_besides(session, member, ask, deadline.remaining):
         return None
     if recipient and session.member_of(recipient.endpoint) != member:

@@ -277,7 +277,7 @@ class KnownTerms:
         if answer.height < self.height or sizes != [len(each.series) for each in answer.twins]:
             raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
         if _shows_private_series(answer):
-            self._session.reporters.add(node.endpoint)
+            self._session.note_reporter(node.endpoint)
         return answer
 
     def _substance(self, answer: pb.GetWriteTermsResponse) -> bytes:
@@ -346,7 +346,7 @@ async def stay_public(
             if (code := from_answer(error, node.address).code) in RETRYABLE:
                 raise
         if code == Code.SERIES_IS_PRIVATE:
-            session.reporters.add(node.endpoint)
+            session.note_reporter(node.endpoint)
         if not code or is_protocol_3_confirmed(session):
             return code
         return code if await reports_protocol_3(session, node, seconds) else ""

@@ -116,7 +116,7 @@ def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clin
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).reporters.clear()
+            session_of(ledger).reporters.members.clear()
             await ledger.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 2.0)]})
 
     asyncio.run(write())
@@ -135,7 +135,7 @@ def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).reporters.clear()
+            session_of(ledger).reporters.members.clear()
             session_of(ledger).note_protocol(
                 session_of(ledger).nodes.current.endpoint, b"", is_believed=True
             )

@@ -39,6 +39,8 @@ export interface Profile {
   readonly key?: string;
   /** The id of the node to ask first. */
   readonly firstNode?: string;
+  /** The path from which it was loaded. A client notes beside it who has told of protocol 3. */
+  readonly file?: string;
 }
 
 type Table = Record<string, unknown>;
@@ -68,6 +70,7 @@ export function loadProfile(path: string): Promise<Profile> {
       insecure,
       key: key ? resolve(dirname(path), key) : undefined,
       firstNode: first?.id,
+      file: resolve(path),
     };
   });
 }

@@ -314,14 +314,14 @@ async function privateSeries(
         .catch((error) => (error instanceof UnknownMethod ? undefined : Promise.reject(error)));
       if (!answer) {
         // Its release stops before protocol 3 begins.
-        if (session.reporters.size || (await learnProtocol(session, node, each)))
+        if (session.reporters.members.size || (await learnProtocol(session, node, each)))
           await linearize(node, each);
         return asked.map(() => false);
       }
       const terms = answer.twins.flatMap((twin) => twin.series);
       if (terms.length !== asked.length)
         fail("ANSWER_UNPROVEN", `${node.address} answered about other series`);
-      if (terms.some((it) => it.isPrivate)) session.reporters.add(node);
+      if (terms.some((it) => it.isPrivate)) session.reporters.add(node.member);
       return terms.map((it) => it.isPrivate);
     });
     for (const [index, { path }] of asked.entries()) if (flags[index]) hidden.add(path);

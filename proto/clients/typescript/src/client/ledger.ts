@@ -102,6 +102,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
   const limit = session.limit({ signal: options.signal });
   try {
     await light.load();
+    await session.reporters.recall(discover);
     await checkChain(session, limit);
     await fetchHead(light, limit.atMost(FIRST_HEAD_MS));
   } catch (error) {

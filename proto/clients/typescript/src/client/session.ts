@@ -9,6 +9,7 @@ import { type Attempt, Attempts, LATE_MS, warn } from "./attempts.js";
 import { hasCode } from "./failures.js";
 import { type CallOptions, checkOptions, Limit, positive } from "./limit.js";
 import type { Nodes, RemoteNode } from "./nodes.js";
+import { Reporters } from "./reporters.js";
 
 const { getHead, getReadHeight } = LedgerService.method;
 
@@ -17,8 +18,8 @@ export class Session {
   limits: Consortium["limits"] | undefined;
   /** Whether the user has said that it is agreed. */
   readonly expectsProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
-  /** The nodes that have ever said so. */
-  readonly reporters = new Set<RemoteNode>();
+  /** The members that have ever said so. */
+  readonly reporters: Reporters;
   /** False once it has warned, or if only one member has nodes. */
   warnsOfLoneWord = true;
   /** The time of the newest certified block. */
@@ -31,7 +32,9 @@ export class Session {
   constructor(
     readonly nodes: Nodes,
     readonly timeoutMs: number,
-  ) {}
+  ) {
+    this.reporters = new Reporters(nodes, !this.expectsProtocol3);
+  }
 
   /** The ledger's time. Block time never decreases, so it may be ahead of every clock. */
   get nowUs(): bigint {
@@ -66,7 +69,7 @@ export class Session {
   noteProtocol(node: RemoteNode, record: Uint8Array): void {
     if (record.length === 0) return;
     const { before, version } = stored(record, fields({ before: int, version: int }), "a protocol");
-    if (before >= 3 || version >= 3) this.reporters.add(node);
+    if (before >= 3 || version >= 3) this.reporters.add(node.member);
   }
 
   /** Records that a node has executed a height, and that this client saw it. */

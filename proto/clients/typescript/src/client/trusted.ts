@@ -56,7 +56,7 @@ export async function trustedAnswer<T>(
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
     if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
       const lone = (await replies.get(recipient)) as T;
-      if (session.reporters.size && session.warnsOfLoneWord) {
+      if (session.reporters.members.size && session.warnsOfLoneWord) {
         session.warnsOfLoneWord = false;
         warn(`only ${recipient.member} ${LONE_WORD}`);
       }
@@ -77,20 +77,20 @@ export async function trustedAnswer<T>(
  * nothing: that member could have denied the protocol from the start.
  */
 function takesLoneWord(session: Session, recipient: RemoteNode, votes: Set<string>[]): boolean {
-  const reporting = [...session.reporters].map((node) => node.member);
+  const reporting = [...session.reporters.members];
   const isAlone = [...reporting, ...(votes[0] ?? [])].every((it) => it === recipient.member);
   return !session.expectsProtocol3 && votes.length <= 1 && (reporting.length === 0 || isAlone);
 }
 
 /** Returns whether a node reports protocol 3, or that is more than one other member's claim. */
 export async function learnProtocol(session: Session, node: RemoteNode, limit: Limit) {
-  const isKnown = [...session.reporters].some(
-    (it, _, [first]) => it === node || it.isOwn || it.member !== first?.member,
-  );
+  const { members } = session.reporters;
+  const [own = ""] = session.nodes.caller.identity.name.split("/");
+  const isKnown = members.size > 1 || members.has(node.member) || members.has(own);
   if (isKnown || session.expectsProtocol3) return true;
   const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
   session.noteProtocol(node, protocol);
-  return session.reporters.has(node);
+  return members.has(node.member);
 }
 
 /** Returns a node of the own member that has not just failed to answer. */
