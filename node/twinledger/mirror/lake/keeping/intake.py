@@ -4,7 +4,7 @@ import logging
 import time
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from functools import reduce
@@ -131,6 +131,8 @@ class _Batch:
     corrections: list[pa.Table] = field(default_factory=list)
     omissions: dict[int, list[Omission]] = field(default_factory=dict)
     has_late_bytes: bool = False
+    drop: Callable[[set[int]], None] | None = None
+    """If its segments are taken anew, this drops what the lake had of them."""
 
 
 class Intake:
@@ -161,6 +163,23 @@ class Intake:
                 with work.attempt(_JOB, at):
                     self._commit(at, batch)
         return bool(batches)
+
+    def retake(self, at: DayId, arrived: set[int], drop: Callable[[set[int]], None]) -> set[int]:
+        """Replaces the segments of which the node has all that counts, and returns their numbers.
+
+        After about a second, it leaves the rest as arrived.
+        """
+        work, batch = self._work, _Batch(set(self._manifest.hidden(at.collection)), drop=drop)
+        left, size, end_s = sorted(arrived), 0, time.monotonic() + _ROUND_SECONDS
+        while left and time.monotonic() < end_s and size < _ROUND_BYTES:
+            entry = self._manifest.entry(at, left.pop())
+            size += self._take(at, entry, work.start(NodeCalls.segment, at, entry), batch)
+        if left:
+            work.arrived.setdefault(at, set()).update(left)
+            work.changed.add(at)
+        if batch.omissions:
+            self._commit(at, batch)
+        return {*batch.omissions}
 
     def _is_open(self, at: DayId) -> bool:
         work = self._work
@@ -195,6 +214,8 @@ class Intake:
         work, number = self._work, entry.number
         query = f"SELECT version, retry_us FROM segments WHERE {OF_DAY} AND number = ?"
         version, retry_us = (self._manifest.run(query, *at, number) or [(1, None)])[0]
+        if batch.drop:
+            version = None
         if at == work.borrowed or (version and not retry_us):  # its seal or its expiry came first
             return 0
         missing = self._manifest.omissions(at, "segment = ? AND code = ?", number, MISSING)
@@ -202,7 +223,7 @@ class Intake:
         omissions = [Omission.of_node(entry, fault, entry.root)]
         is_final = fault is Code.BAD_SEGMENT or is_hidden(omissions[0], batch.hidden)
         if version and not missing and file is not None and (is_final or _has_a_leaf(file)):
-            work.arrived.setdefault(at, {})[number] = is_final  # better than another member's seal
+            work.arrived.setdefault(at, set()).add(number)  # better than another member's seal
             work.changed.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
         if file is not None:
@@ -213,6 +234,8 @@ class Intake:
                 omissions = [Omission.of_node(entry, Code.CONTENT_UNAVAILABLE, entry.root)]
         omissions = [part for each in omissions for part in wanted.clip(each)]
         omissions = [each for each in omissions if not is_hidden(each, batch.hidden)]
+        if batch.drop and any(each.code == MISSING for each in omissions):
+            return 0
         if version and not tables and sorted(omissions) == sorted(missing):
             retry_later(work, at, number, work.now_us)
             return 0
@@ -263,6 +286,8 @@ class Intake:
         files = store.write(Kind.SAMPLES, at, samples)
         corrections = store.write(Kind.CORRECTIONS, at, batch.corrections)
         with self._manifest.transaction():
+            if batch.drop:
+                batch.drop({*batch.omissions})
             store.replace([], [each._replace(is_summed=False) for each in files] + corrections)
             figures.apply_corrections(self._work, at.day, files, corrections)
             note_taken(self._work, at, batch.omissions)

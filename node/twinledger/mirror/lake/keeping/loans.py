@@ -14,7 +14,7 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.lake.keeping import erasing
-from twinledger.mirror.lake.keeping.intake import Ranges, is_hidden, retry_later
+from twinledger.mirror.lake.keeping.intake import Intake, Ranges, is_hidden, retry_later
 from twinledger.mirror.lake.keeping.rows import ints, pc
 from twinledger.mirror.lake.keeping.seal_files import by_segment, fetched
 from twinledger.mirror.lake.keeping.work import Work
@@ -60,21 +60,32 @@ def _spans(segments: Iterable[int]) -> list[list[int]]:
     return spans
 
 
-def replace_arrived(work: Work, at: DayId, loan: Loan, arrived: set[int]) -> None:
-    """Gives back those of a loan's whole segments that have arrived, and asks for the others."""
-    manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
-    spans = manifest.run(_SPANS, *its_id)
+def replace_arrived(work: Work, at: DayId, loan: Loan, arrived: set[int]) -> set[int]:
+    """Asks for all of a loan's segments, and replaces each that has arrived whole.
+
+    Returns the arrivals that concern other loans.
+    """
+    manifest = work.store.manifest
+    spans = manifest.run(_SPANS, *at, loan.seal, loan.root)
     segments = {it for first, last, *_ in spans for it in range(first, last + 1)}
     unasked = f"SELECT number FROM segments WHERE {OF_DAY} AND version AND retry_us IS NULL"
     with manifest.transaction():
         for number in segments.intersection(it for (it,) in manifest.run(unasked, *at)):
             retry_later(work, at, number, work.now_us)
-        if segments & arrived:
-            _drop(work, at, _spans(segments & arrived))
-            manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
-            for each in _spans(segments - arrived):
-                manifest.insert("loans", (*its_id, loan.is_foreign, *each))
-            _sum_up(work, at, manifest.day(at).source_seal)
+    replaced = Intake(work).retake(at, segments & arrived, partial(_release, work, at))
+    return (arrived - segments) | replaced
+
+
+def _release(work: Work, at: DayId, segments: set[int]) -> None:
+    """Drops whole segments, and cuts them out of every loan."""
+    manifest = work.store.manifest
+    _drop(work, at, _spans(segments))
+    rows = manifest.run(f"SELECT * FROM loans WHERE {OF_DAY}", *at)
+    manifest.run(f"DELETE FROM loans WHERE {OF_DAY}", *at)
+    for *source, first, last, first_key, last_key in rows:
+        for each in _spans({*range(first, last + 1)} - segments):
+            manifest.insert("loans", (*source, *each[:2], first_key, last_key))
+    _sum_up(work, at, manifest.day(at).source_seal)
 
 
 def _sum_up(work: Work, at: DayId, source_seal: int) -> None:
@@ -84,7 +95,7 @@ def _sum_up(work: Work, at: DayId, source_seal: int) -> None:
 
 def move(work: Work, at: DayId, loan: Loan, seal: Seal | None) -> None:
     """Lets a loan rest on another seal with the same samples, or on none; in a transaction."""
-    new = (seal.number, seal.root) if seal else (0, loan.root)
+    new = (seal.number, loan.root and seal.root) if seal else (0, loan.root)
     query = f"UPDATE loans SET seal = ?, root = ? WHERE {_OF_LOAN}"
     work.store.manifest.run(query, *new, *at, loan.seal, loan.root)
     work.store.manifest.next_version()

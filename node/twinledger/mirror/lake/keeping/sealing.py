@@ -82,11 +82,13 @@ class Sealing:
 
     def _review_loans(self, at: DayId, record: Day) -> None:
         """Gives back what came from a seal that is discredited, or whose segments arrive."""
-        work, arrived = self._work, self._work.arrived.pop(at, {})
-        for loan in self._manifest.loans(at):
+        work, arrived = self._work, self._work.arrived.pop(at, set())
+        for loan in sorted(self._manifest.loans(at), key=lambda each: each.root):
             seal = loan.source(record.seals)
-            if not loan.root:
-                self._review_mixed(at, loan, seal, arrived)
+            if not loan.root:  # version 1 mixed it with the lake's own segments
+                is_disputed = any(each.disputed for each in record.seals)
+                if is_disputed or arrived or (loan.is_foreign and not seal):
+                    arrived = loans.replace_arrived(work, at, loan, arrived)
             if not (loan.root and seal):
                 continue
             is_needless = any(loan.first_segment <= it <= loan.last_segment for it in arrived)
@@ -98,31 +100,20 @@ class Sealing:
                     if loans.is_in(work, at, loan, seal):
                         self._give_back(at, loan, may_return=True)
 
-    def _review_mixed(
-        self, at: DayId, loan: Loan, seal: Seal | None, arrived: dict[int, bool]
-    ) -> None:
-        """Replaces a loan of version 1 segment by segment, since it includes the lake's own."""
-        work = self._work
-        is_disputed = seal is not None and is_discredited(seal, work.member)
-        if is_disputed or (loan.is_foreign and (arrived or not seal)):
-            whole = {number for number, is_whole in arrived.items() if is_whole}
-            loans.replace_arrived(work, at, loan, whole)
-
     def _renew_loans(self, at: DayId, record: Day) -> bool:
         """Compares with the newest seal each loan whose own has left the record.
 
-        Only the own member's word outweighs its earlier word, a lost seal or a loan of version 1,
-        which may be the last copy. Returns whether a loan was given back.
+        Only the own member's word outweighs its earlier word, or a lost seal, whose loan may be the
+        last copy. No word outweighs a loan of version 1. Returns whether a loan was given back.
         """
         work, last = self._work, record.seals[-1]
         is_vouched = work.member in last.vouchers
         for loan in self._manifest.loans(at):
-            may_yield = is_vouched or (loan.is_foreign and loan.root)
-            is_comparable = loan.last_segment <= last.segments and may_yield
+            is_comparable = loan.last_segment <= last.segments and (loan.is_foreign or is_vouched)
             if loan.source(record.seals) or not is_comparable:
                 continue
             verdict = self._compare(at, last)
-            prevails = is_vouched or (loan.seal and not last.disputed)
+            prevails = loan.root and (is_vouched or (loan.seal and not last.disputed))
             if verdict is Verdict.SAME:
                 with self._manifest.transaction():
                     loans.move(work, at, loan, last)

@@ -76,8 +76,7 @@ class Work:
         collections: Those that the member holds.
         changed: The days whose record or files have changed since the keeper looked.
         borrowed: The day that is being taken from its seal.
-        arrived: The segments that the node has got since a seal stood in for them, and whether
-            each is whole.
+        arrived: The segments that the node has got since a seal stood in for them.
     """
 
     store: Store
@@ -92,7 +91,7 @@ class Work:
     collections: dict[str, Collection] = field(default_factory=dict)
     changed: set[DayId] = field(default_factory=set)
     borrowed: DayId | None = None
-    arrived: dict[DayId, dict[int, bool]] = field(default_factory=dict)
+    arrived: dict[DayId, set[int]] = field(default_factory=dict)
     failures: dict[tuple[str, DayId | None], Failure] = field(default_factory=dict)
 
     @property
