@@ -54,7 +54,9 @@ type Ledger struct {
 
 	expectsProtocol3 bool // whether the user has said that it is agreed
 	membersWithNodes int  // by the profile and one node's word, so it decides only about a warning
-	reportersFile    string
+
+	reporterFiles []string
+	recalled      []*node // they stand for the members in those files, and are never asked
 
 	seen             atomic.Uint64 // the greatest height seen; no read returns an older state
 	submissions      atomic.Int64  // how many are running

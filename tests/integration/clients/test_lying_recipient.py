@@ -265,6 +265,22 @@ def test_a_client_that_restarts_and_reaches_only_a_liar_still_knows_of_protocol_
     assert b"a secret" not in files.liar.received
 
 
+@pytest.mark.parametrize("change", ["from a link", "to a link", "the own node is left out"])
+def test_protocol_3_is_remembered_when_the_profile_changes(
+    site: Site, driver: Driver, secret: Operation, files, tmp_path, change: str
+):
+    (profile, key), link = files.paths, tmp_path / "link"
+    link.symlink_to(profile)
+    with driver.connect(link if change == "from a link" else profile, key, discover=False):
+        files.own.refuse = stopping
+    if change == "the own node is left out":
+        with ForeignNode(site, "third-1") as down:
+            profile_of(files.liar, down).save(profile)
+    with driver.connect(link if change == "to a link" else profile, key, discover=False) as client:
+        is_kept_back(client, secret)
+    assert b"a secret" not in files.liar.received
+
+
 @pytest.mark.parametrize("told", ["of another chain", "by a member that it may not ask"])
 def test_public_samples_get_through_one_node_whatever_other_clients_were_told(
     driver: Driver, ledger: SyncLedger, twin: str, files, told: str

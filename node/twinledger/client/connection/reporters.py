@@ -21,51 +21,67 @@ class Reporters:
 
     def __init__(self) -> None:
         self.members: set[str] = set()
-        self._files: list[tuple[Path, str]] = []
-        self.warns: bool = True
-        """Whether a file that cannot be written puts samples at risk."""
+        self._prefix = ""
+        self._files: list[Path] = []
+        self._problem = ""
 
     def keep_beside(
         self, path: Path, chain_id: bytes, askable: Collection[str], *, discovers: bool = True
     ) -> None:
-        """Recalls the members in the file beside `path`, and notes new ones there.
+        """Recalls the members noted beside `path` or a link's target, and notes new ones there.
 
-        A client that `discovers` no nodes recalls only the `askable` members. A file that cannot be
-        read may name any of those.
+        A client that is limited to one `askable` member recalls no other, or it could never write.
         """
-        file, prefix = path.with_name(path.name + _SUFFIX), f"{chain_id.hex()} "
-        try:
-            lines = map(str.strip, file.read_text("utf-8-sig", "replace").splitlines())
-            saved = {each.removeprefix(prefix) for each in lines if each.startswith(prefix)}
-        except OSError:
-            saved = {*askable} if os.path.exists(file) else set()  # noqa: PTH110 - never raises
-        self._files.append((file, prefix))
-        for member in self.members - saved:
-            self._save(file, prefix, member)
-        self.members |= saved if discovers else saved.intersection(askable)
+        self._prefix, saved = f"{chain_id.hex()} ", set[str]()
+        for each in {path.parent.resolve() / path.name, path.resolve()}:
+            self._files.append(each.with_name(each.name + _SUFFIX))
+            saved |= self._read(self._files[-1], askable)
+        for member in self.members:
+            self._save(member)
+        self.members |= saved if discovers or len(askable) > 1 else saved.intersection(askable)
 
     def add(self, member: str) -> None:
         """Notes a member. It is on the disk before the client acts on its word."""
         if member not in self.members:
             self.members.add(member)
-            for file, prefix in self._files:
-                self._save(file, prefix, member)
+            self._save(member)
 
-    def _save(self, path: Path, prefix: str, member: str) -> None:
+    @property
+    def is_unsaved(self) -> bool:
+        """Whether there are files, and none took the newest member."""
+        return bool(self._problem)
+
+    def warn(self) -> None:
+        """Says why it `is_unsaved`, once in a process."""
+        _warn_once(self._problem)
+
+    def _read(self, file: Path, askable: Collection[str]) -> set[str]:
         try:
-            with path.open("ab", buffering=0) as file:
-                file.write(f"\n{prefix}{member}\n".encode())  # the last line may be torn
-                os.fsync(file.fileno())
+            lines = map(str.strip, file.read_text("utf-8-sig", "replace").splitlines())
+        except OSError:  # it may name any member
+            return {*askable} if os.path.exists(file) else set()  # noqa: PTH110 - never raises
+        return {each.removeprefix(self._prefix) for each in lines if each.startswith(self._prefix)}
+
+    def _save(self, member: str) -> None:
+        problems = [self._append(each, member) for each in self._files]
+        self._problem = problems[0] if problems and all(problems) else ""
+
+    def _append(self, path: Path, member: str) -> str:
+        try:
+            if member not in self._read(path, ()):
+                with path.open("ab") as file:
+                    file.write(f"\n{self._prefix}{member}\n".encode())  # the last line may be torn
+                    file.flush()
+                    os.fsync(file.fileno())
         except OSError as error:
-            if self.warns:
-                _warn_once(path, error.strerror)
+            return f"{path}: {error.strerror}"
+        return ""
 
 
 @lru_cache(64)
-def _warn_once(path: Path, reason: str | None) -> None:
+def _warn_once(problem: str) -> None:
     _logger.warning(
-        "cannot write %s: %s. Make it writable, or set TWINLEDGER_EXPECT_PROTOCOL_3=1,"
+        "cannot write %s. Make it writable, or set TWINLEDGER_EXPECT_PROTOCOL_3=1,"
         " so that a lying node gets no private samples after a restart.",
-        path,
-        reason,
+        problem,
     )

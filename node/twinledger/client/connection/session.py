@@ -169,9 +169,7 @@ class Session:
 
     def keep_reporters_beside(self, path: Path, *, discovers: bool = True) -> None:
         """Shares the reporters with earlier and later processes."""
-        endpoints = self.nodes.endpoints
-        self.reporters.warns = not (self.expects_protocol_3 or all(map(self.is_own, endpoints)))
-        askable = {*map(self.member_of, endpoints)}
+        askable = {*map(self.member_of, self.nodes.endpoints)}
         self.reporters.keep_beside(path, self.chain_id, askable, discovers=discovers)
 
     def forward_through(self, endpoint: Endpoint) -> None:
@@ -273,6 +271,9 @@ class Session:
         if receipt is not None:
             self.seen.claim(receipt.height, node.endpoint)
             self.nodes.note_reached(node, receipt.height)
+        is_forgetful = self.reporters.is_unsaved and not self.expects_protocol_3
+        if is_forgetful and not all(map(self.is_own, self.nodes.endpoints)):
+            self.reporters.warn()  # here, since it does not concern a client that only reads
 
 
 async def _executed(node: RemoteNode, seconds: float) -> tuple[int, None]:

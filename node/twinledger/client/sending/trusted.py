@@ -5,7 +5,8 @@ is the word of the own member's node, or else of so many members that one of the
 
 Public samples must get through a single node, though. So one member's lone word lets them go out if
 no other member answers, and neither another member nor the user has ever told of protocol 3.
-Refusing would protect nothing: that member could have denied the protocol from the start.
+Refusing would not stop that member from denying the protocol, and demanding a proof of it would
+make the writes of released programs depend on certification.
 """
 
 import asyncio

@@ -4,7 +4,7 @@
  */
 
 import { appendFileSync, existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { readFile, realpath } from "node:fs/promises";
 import { toHex } from "../core/bytes.js";
 import { warn } from "./attempts.js";
 import type { Nodes } from "./nodes.js";
@@ -15,7 +15,7 @@ const UNSAVED =
 
 export class Reporters {
   readonly members = new Set<string>();
-  readonly #file: string | undefined;
+  readonly #files = new Set<string>();
   readonly #prefix: string;
   #warns: boolean;
 
@@ -23,22 +23,25 @@ export class Reporters {
     readonly nodes: Nodes,
     warns: boolean,
   ) {
-    this.#file = nodes.profile.file && `${nodes.profile.file}.protocol`;
     this.#prefix = `${toHex(nodes.profile.chainId)} `;
     this.#warns = warns;
   }
 
-  /** Reads those of earlier processes. Without `discover`, it takes only those that it may ask. */
+  /** Reads those of earlier processes. A client that is limited to one member takes no other. */
   async recall(discover: boolean): Promise<void> {
-    if (!this.#file || !existsSync(this.#file)) return;
-    // A file that cannot be read may name any member.
-    const text = await readFile(this.#file, "utf8").catch(() =>
-      this.nodes.all.map((node) => this.#prefix + node.member).join("\n"),
-    );
-    for (const line of text.split("\n").map((it) => it.trim())) {
-      const member = line.slice(this.#prefix.length);
-      const mayAsk = discover || this.nodes.all.some((node) => node.member === member);
-      if (line.startsWith(this.#prefix) && mayAsk) this.members.add(member);
+    const { file } = this.nodes.profile;
+    if (!file) return;
+    const askable = new Set(this.nodes.all.map((node) => node.member));
+    this.#files.add(`${file}.protocol`).add(`${await realpath(file).catch(() => file)}.protocol`);
+    for (const path of [...this.#files].filter(existsSync)) {
+      const lines = await readFile(path, "utf8").then(
+        (text) => text.split("\n").map((it) => it.trim()),
+        () => [...askable].map((it) => this.#prefix + it), // it may name any member
+      );
+      for (const line of lines.filter((it) => it.startsWith(this.#prefix))) {
+        const member = line.slice(this.#prefix.length);
+        if (discover || askable.size > 1 || askable.has(member)) this.members.add(member);
+      }
     }
   }
 
@@ -46,14 +49,19 @@ export class Reporters {
   add(member: string): void {
     if (this.members.has(member)) return;
     this.members.add(member);
-    try {
-      // The last line may be torn.
-      if (this.#file) appendFileSync(this.#file, `\n${this.#prefix}${member}\n`, { flush: true });
-    } catch (error) {
-      if (this.#warns && this.nodes.all.some((node) => !node.isOwn)) {
-        this.#warns = false;
-        warn(`cannot write ${this.#file}: ${(error as Error).message}. ${UNSAVED}`);
+    const problems = [];
+    for (const path of this.#files) {
+      try {
+        // The last line may be torn.
+        appendFileSync(path, `\n${this.#prefix}${member}\n`, { flush: true });
+      } catch (error) {
+        problems.push(`cannot write ${path}: ${(error as Error).message}`);
       }
+    }
+    const isUnsaved = problems.length > 0 && problems.length === this.#files.size;
+    if (isUnsaved && this.#warns && this.nodes.all.some((node) => !node.isOwn)) {
+      this.#warns = false;
+      warn(`${problems[0]}. ${UNSAVED}`);
     }
   }
 }
