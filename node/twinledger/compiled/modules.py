@@ -24,6 +24,7 @@ _BY_PACKAGE: Final = {
     "progress records watching",
     "twins.operations": "guard lifecycle parsed registry telemetry",
     "twins.series": "adding recordings",
+    "segments": "columns scans",
     "execution": "checks faults judge prepare results step transaction trees work",
     "execution.rules": "book effects inputs rule_pass turn",
 }
@@ -34,10 +35,22 @@ MODULES: Final = frozenset(
 )
 """The modules on the path of an update or a sample. Each one more lengthens installing."""
 
-WITH_FLOATS: Final = frozenset({"twinledger.ledger.canonical", "twinledger.ledger.values"})
+WITH_FLOATS: Final = frozenset(
+    f"twinledger.{name}"
+    for name in ("ledger.canonical", "ledger.values", "segments.columns", "segments.scans")
+)
 """The only ones that may have variables of type float: they know that the value is no int."""
 
-PACKAGES: Final = ("compiled", "consensus", "v1", "ledger", "consortium", "twins", "execution")
+PACKAGES: Final = (
+    "compiled",
+    "consensus",
+    "v1",
+    "ledger",
+    "consortium",
+    "twins",
+    "segments",
+    "execution",
+)
 """All that compiled modules may import: the compiler copies constants and types from there."""
 
 LIBRARY_PREFIX: Final = "cores-"

@@ -5,5 +5,7 @@ it. The specification is ``docs/formats/segments.md``.
 
 Read in this order: ``leaves`` (one hour of one series), ``tree`` (roots and excerpts), ``columns``
 and ``pages`` (packing), ``files`` (writing, reading and erasing), ``judge`` (which leaves count),
-``merging`` (seals and corrections).
+``merging`` (seals and corrections). ``scans`` has the quick loops over columns that they share.
 """
+
+import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

@@ -1,13 +1,18 @@
-"""Turns lists of numbers into bytes that compress well, and back, without losing a bit."""
+"""Turns lists of numbers into bytes that compress well, and back, without losing a bit.
+
+It is compiled, so a plain loop is faster here than a chain of built-in functions.
+"""
 
 import math
 import struct
-from itertools import accumulate
-from operator import sub
 from typing import Any, Final
 
+from librt.strings import BytesWriter, read_i64_le, write_i64_le
+
+from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.segments.leaves import bad_segment
+from twinledger.segments.scans import types_of
 
 DECIMALS_MAX: Final = 9
 """The kinds up to this are doubles with so many decimals."""
@@ -18,24 +23,46 @@ OTHERS: Final = 18
 _HEAD: Final = struct.Struct(">qQB")
 _INT_BYTES: Final = 8
 _EXACT_MAX: Final = 2.0**53
-_PROBE: Final = 4
-"""So many values rule out most numbers of decimals before all are tried."""
+_SHORT_INT: Final = 2**61
+"""Compiled, a comparison with this is one instruction, and one with INT_MAX makes an object."""
+_SCALES: Final[list[float]] = [float(10**each) for each in range(DECIMALS_MAX + 1)]
+_HALF: Final = 0.5
 
 
 def pack_column(numbers: list[int]) -> bytes:
     """Returns 64-bit ints as planes of the bytes of their differences."""
     if not numbers:
         return b""
-    steps = _wrapped(list(map(sub, numbers[1:], numbers)))
-    unit = math.gcd(*steps)
+    unit = _unit(numbers)
     if not unit:
         return _HEAD.pack(numbers[0], 0, 0)
-    if unit > 1:
-        steps = [each // unit for each in steps]
-    zigzag = [each + each if each >= 0 else -1 - each - each for each in steps]
-    width, raw = (max(zigzag).bit_length() + 7) // 8, struct.pack(f"<{len(zigzag)}Q", *zigzag)
+    offer_interpreter_lock()
+    out, previous, used_bits = BytesWriter(), numbers[0], 0
+    for number in numbers[1:]:
+        step, previous = number - previous, number
+        is_short = -_SHORT_INT < step < _SHORT_INT
+        if not is_short:
+            step = _wrapped(step)
+        if unit > 1:
+            step = 1 if step == unit else step // unit  # dividing takes longer than all the rest
+        zigzag = step + step if step >= 0 else -1 - step - step
+        used_bits |= zigzag
+        write_i64_le(out, zigzag if is_short else _wrapped(zigzag))
+    width, raw = (used_bits.bit_length() + 7) // 8, out.getvalue()
     planes = [raw[plane::_INT_BYTES] for plane in range(width)]
     return _HEAD.pack(numbers[0], unit, width) + b"".join(planes)
+
+
+def _unit(numbers: list[int]) -> int:
+    """Returns the greatest common divisor of the differences, or 0 if they all are 0."""
+    unit, previous = 0, numbers[0]
+    for number in numbers:
+        step, previous = number - previous, number
+        if step != unit:
+            unit = math.gcd(unit, step if -_SHORT_INT < step < _SHORT_INT else _wrapped(step))
+            if unit == 1:
+                break
+    return unit
 
 
 def unpack_column(raw: bytes, count: int) -> list[int]:
@@ -53,47 +80,69 @@ def unpack_column(raw: bytes, count: int) -> list[int]:
     for plane in range(width):
         start = _HEAD.size + plane * size
         whole[plane::_INT_BYTES] = raw[start : start + size]
-    zigzag = struct.unpack(f"<{size}Q", whole)
-    steps = {each: (each >> 1 ^ -(each & 1)) * unit for each in set(zigzag)}
-    return _wrapped(list(accumulate(map(steps.__getitem__, zigzag), initial=first)))
+    return _accumulated(first, unit, bytes(whole))
 
 
-def _wrapped(numbers: list[int]) -> list[int]:
-    if not numbers or (min(numbers) >= INT_MIN and max(numbers) <= INT_MAX):
-        return numbers
-    return [(each - INT_MIN) % 2**64 + INT_MIN for each in numbers]
+def _accumulated(number: int, unit: int, steps: bytes) -> list[int]:
+    """Returns a number and those that follow it, given 8 bytes in zigzag form for each step."""
+    offer_interpreter_lock()
+    numbers, previous, step = [number], 0, 0
+    for offset in range(0, len(steps), _INT_BYTES):
+        signed: int = read_i64_le(steps, offset)
+        if signed != previous:
+            zigzag, previous = signed if signed >= 0 else signed + 2**64, signed
+            step = (zigzag + 1 >> 1) * unit
+            if zigzag & 1:
+                step = -step
+        number += step
+        if not -_SHORT_INT < number < _SHORT_INT:
+            number = _wrapped(number)
+        numbers.append(number)
+    return numbers
+
+
+def _wrapped(number: int) -> int:
+    return number if INT_MIN <= number <= INT_MAX else (number - INT_MIN) % 2**64 + INT_MIN
 
 
 def to_numbers(values: list[Any]) -> tuple[int, list[int]]:
     """Returns the kind that holds these values exactly, and their ints; none for `OTHERS`."""
-    types = set(map(type, values))
+    types = types_of(values)
     if types <= {int}:
         return INTS, values
     if types != {float}:
         return OTHERS, []
-    bits, largest = _bits(values), max(map(abs, values))
     for decimals in range(DECIMALS_MAX + 1):
-        scale = 10.0**decimals
-        if largest * scale >= _EXACT_MAX:
-            break
-        if all(round(each * scale) / scale == each for each in values[:_PROBE]):
-            numbers = [round(each * scale) for each in values]
-            if _bits(from_numbers(decimals, numbers)) == bits:  # -0.0 has no decimal form
-                return decimals, numbers
+        if numbers := _scaled(values, _SCALES[decimals]):
+            return decimals, numbers
+    bits = struct.pack(f"<{len(values)}d", *values)
     return BITS, list(struct.unpack(f"<{len(values)}q", bits))
+
+
+def _scaled(doubles: list[float], scale: float) -> list[int]:
+    """Returns the ints that give exactly these doubles when divided by a scale; else none."""
+    numbers = []
+    for each in doubles:
+        scaled = each * scale
+        if not -_EXACT_MAX < scaled < _EXACT_MAX:
+            return []
+        number = math.floor(scaled + _HALF)  # compiled, `round` is several times slower
+        if not -_HALF < number - scaled < _HALF:
+            number = round(scaled)
+        if number / scale != each or (not number and math.copysign(1.0, each) < 0):
+            return []  # -0.0 has no decimal form
+        numbers.append(number)
+    offer_interpreter_lock()
+    return numbers
 
 
 def from_numbers(kind: int, numbers: list[int]) -> list[Any]:
     """Returns the values of the ints of a kind, or raises BAD_SEGMENT for an unknown kind."""
     if kind <= DECIMALS_MAX:
-        scale = 10.0**kind
+        scale = _SCALES[kind]
         return [each / scale for each in numbers]
     if kind == BITS:
         return list(struct.unpack(f"<{len(numbers)}d", struct.pack(f"<{len(numbers)}q", *numbers)))
     if kind != INTS:
         raise bad_segment("a leaf is of an unknown kind")
     return numbers
-
-
-def _bits(doubles: list[float]) -> bytes:
-    return struct.pack(f"<{len(doubles)}d", *doubles)

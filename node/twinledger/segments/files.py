@@ -17,6 +17,7 @@ from twinledger.segments import tree
 from twinledger.segments.columns import unpack_column
 from twinledger.segments.leaves import NUMBER_TYPES, Leaf, bad_segment
 from twinledger.segments.pages import LEAVES_MAX, Page
+from twinledger.segments.scans import types_of
 from twinledger.twins.private.keys import HOURS, PART_MASK, key_range, slot_of
 
 _ROW: Final = struct.Struct(">48sIIII")
@@ -112,7 +113,7 @@ def _in_pages(leaves: Iterable[Leaf]) -> Iterator[list[Leaf]]:
 
 
 def _weight(leaf: Leaf) -> int:
-    if not leaf.notes and NUMBER_TYPES.issuperset(map(type, leaf.values)):
+    if not leaf.notes and types_of(leaf.values) <= NUMBER_TYPES:
         return len(leaf.values)
     return len(leaf.values) + len(encode([leaf.values, leaf.notes])) // _SAMPLE_BYTES
 

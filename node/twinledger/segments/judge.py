@@ -19,6 +19,7 @@ from twinledger.ledger.state import StateView
 from twinledger.ledger.values import from_wire, to_wire
 from twinledger.segments.files import SegmentFile
 from twinledger.segments.leaves import NUMBER_TYPES, Leaf, Omission, bad_segment, read_correction
+from twinledger.segments.scans import greatest, least, surely_within
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.fleets import fleet_of_twin, load_access
 from twinledger.twins.models import model_of
@@ -240,7 +241,7 @@ def check_form(leaf: Leaf, day: int, entry: SegmentEntry) -> tuple[int, int, lis
     if entry.corrects:
         times_us, values = _check_corrections(leaf.notes)
     _check_values(values)
-    hour, first_us, last_us = leaf.key & PART_MASK, min(times_us), max(times_us)
+    hour, first_us, last_us = leaf.key & PART_MASK, least(times_us), greatest(times_us)
     is_within = first_us // HOUR_US == last_us // HOUR_US == day * HOURS + hour
     if not (is_within and entry.hours >> hour & 1):
         raise bad_segment("a time is outside its leaf's hour")
@@ -261,6 +262,8 @@ def _check_corrections(notes: list[Any]) -> tuple[list[int], list[Any]]:
 
 
 def _check_values(values: list[Any]) -> None:
+    if surely_within(values, SAMPLE_MAGNITUDE_MAX):
+        return
     for value in values:
         if type(value) in NUMBER_TYPES:
             if abs(value) > SAMPLE_MAGNITUDE_MAX:

@@ -13,6 +13,7 @@ from twinledger.ledger import domains
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.domains import sha256_of
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.segments.scans import min_max_sum, types_of
 from twinledger.twins.private.days import SegmentEntry, read_details
 from twinledger.twins.private.keys import PART_MASK, key_range
 from twinledger.twins.records import Origin
@@ -56,11 +57,9 @@ class Leaf:
 
     def _figures(self) -> list[Any]:
         numbers = values = self.values
-        if not NUMBER_TYPES.issuperset(map(type, values)):
+        if not types_of(values) <= NUMBER_TYPES:
             numbers = [each for each in values if type(each) in NUMBER_TYPES]
-        least, greatest = min(numbers, default=None), max(numbers, default=None)
-        total = reduce(add, numbers, 0.0)  # not sum(): it compensates for rounding since 3.12
-        return [len(values), len(numbers), least, greatest, total, len(self.notes)]
+        return [len(values), len(numbers), *min_max_sum(numbers), len(self.notes)]
 
     def body(self, salt: bytes) -> bytes:
         """Returns all of it but the key. Unlike `==`, equal bodies tell 5 from 5.0."""

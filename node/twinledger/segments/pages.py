@@ -9,13 +9,14 @@ from bisect import bisect_left
 from collections.abc import Container, Iterator, Sequence, Sized
 from functools import cached_property
 from hashlib import shake_128
-from itertools import accumulate, chain
+from itertools import accumulate
 from typing import Any, Final
 
 from twinledger.ledger.canonical import decode, encode
 from twinledger.segments import columns, tree
 from twinledger.segments.columns import OTHERS, pack_column, unpack_column
 from twinledger.segments.leaves import ONE_NUMBER, SALT_BYTES, Leaf, bad_segment
+from twinledger.segments.scans import concatenated
 from twinledger.twins.private.keys import slot_of
 
 LEAVES_MAX: Final = 256
@@ -95,9 +96,9 @@ class Page:
                 bytes(kinds),
                 pack_column([len(each.values) for each in leaves]),
                 self._packed_salts,
-                pack_column(list(chain.from_iterable(each.times_us for each in leaves))),
+                pack_column(concatenated([each.times_us for each in leaves])),
                 pack_column(numbers),
-                pack_column(list(chain.from_iterable(each.segments for each in leaves))),
+                pack_column(concatenated([each.segments for each in leaves])),
                 encode(rest),
             ]
         )
@@ -164,13 +165,12 @@ def _unpack_salts(raw: bytes, count: int) -> list[bytes]:
 
 def _numbers_of(leaves: list[Leaf]) -> tuple[bytearray, list[int]]:
     """Returns the kind of each leaf's values, and the ints of all."""
-    values = list(chain.from_iterable(each.values for each in leaves))
-    if len(values) < _FEW_SAMPLES * len(leaves):
-        kind, numbers = columns.to_numbers(values)
+    if sum([len(each.values) for each in leaves]) < _FEW_SAMPLES * len(leaves):
+        kind, numbers = columns.to_numbers(concatenated([each.values for each in leaves]))
         if kind != OTHERS:
             return bytearray([kind]) * len(leaves), numbers
     kinds, parts = zip(*(columns.to_numbers(each.values) for each in leaves), strict=True)
-    return bytearray(kinds), list(chain.from_iterable(parts))
+    return bytearray(kinds), concatenated(list(parts))
 
 
 def _fill(leaves: list[Leaf], kinds: bytes, packed: bytes, rest: Iterator[Any]) -> None:

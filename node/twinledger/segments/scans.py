@@ -1,0 +1,105 @@
+"""Single passes over a whole column of times or values.
+
+Compiled, a loop over ints or doubles is several times faster than the built-in functions.
+Interpreted it is slower, so the built-in ones are used then, as they are for any other content.
+"""
+
+import math
+import struct
+import sys
+from collections.abc import Iterable, Sequence
+from functools import reduce
+from operator import add
+from typing import Any, Final
+
+from librt.strings import BytesWriter, write_i64_le
+
+from twinledger.compiled import FORM
+
+_IS_COMPILED: Final[bool] = FORM == "compiled"
+
+
+def surely_ascends(numbers: object) -> bool:
+    """Returns True only for a list of one or more ints from 0, each greater than the one before."""
+    if not _IS_COMPILED or type(numbers) is not list or not numbers:
+        return False
+    previous = -1
+    for each in numbers:
+        if type(each) is not int:
+            return False
+        number: int = each
+        if number <= previous:
+            return False
+        previous = number
+    return True
+
+
+def surely_within(values: object, magnitude_max: float) -> bool:
+    """Returns True only for a list of doubles that are no NaN and of no greater magnitude."""
+    if not _IS_COMPILED or type(values) is not list:
+        return False
+    for each in values:
+        if type(each) is not float:
+            return False
+        number: float = each
+        if not -magnitude_max <= number <= magnitude_max:
+            return False
+    return True
+
+
+def least(numbers: Sequence[Any]) -> Any:
+    """Does what `min` does, and is quicker for ascending times."""
+    return numbers[0] if surely_ascends(numbers) else min(numbers)
+
+
+def greatest(numbers: Sequence[Any]) -> Any:
+    """Does what `max` does, and is quicker for ascending times."""
+    return numbers[-1] if surely_ascends(numbers) else max(numbers)
+
+
+def types_of(values: Iterable[object]) -> set[object]:
+    """Returns the exact types of some values."""
+    if not _IS_COMPILED or type(values) is not list:
+        return set(map(type, values))
+    types: set[object] = set()
+    previous: object = None
+    for each in values:
+        kind: object = type(each)
+        if kind is not previous:
+            types.add(kind)
+            previous = kind
+    return types
+
+
+def concatenated(lists: list[Any]) -> list[Any]:
+    """Returns the items of several lists in a new one."""
+    items: list[Any] = []
+    for each in lists:
+        items.extend(each)
+    return items
+
+
+def int_bytes(numbers: list[int]) -> bytes:
+    """Returns 64-bit ints as an array in this machine's byte order."""
+    if not _IS_COMPILED or sys.byteorder != "little":
+        return struct.pack(f"{len(numbers)}q", *numbers)
+    out = BytesWriter()
+    for each in numbers:
+        write_i64_le(out, each)
+    return out.getvalue()
+
+
+def min_max_sum(numbers: Any) -> list[Any]:
+    """Returns a list's extremes, the first of equal ones or None, and its sum from the left."""
+    if not numbers or not surely_within(numbers, math.inf):
+        # Not sum(): it compensates for rounding since 3.12.
+        return [min(numbers, default=None), max(numbers, default=None), reduce(add, numbers, 0.0)]
+    doubles: list[float] = numbers
+    low, high, total = doubles[0], doubles[0], 0.0
+    for each in doubles:
+        if each < low:
+            low = each
+        elif each > high:
+            high = each
+        total += each
+    return [low, high, total]
