@@ -21,6 +21,7 @@ from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.limits import HOUR_US
+from twinledger.segments.scans import surely_ascends
 from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import telemetry_pb2
@@ -247,7 +248,7 @@ def _from_pairs(pairs: Iterable[Any]) -> Samples:
 def in_order_of_time(samples: Samples) -> Samples:
     """Returns samples sorted by time. Those of one time keep their order, as the last counts."""
     times_us, values = samples.times_us, samples.values
-    if not any(map(gt, times_us, times_us[1:])):
+    if surely_ascends(times_us) or not any(map(gt, times_us, times_us[1:])):
         return samples
     order = sorted(range(len(times_us)), key=times_us.__getitem__)
     return checked_samples([times_us[each] for each in order], [values[each] for each in order])

@@ -22,6 +22,7 @@ from twinledger.client.samples import (
 )
 from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
 from twinledger.ledger.limits import HOUR_US, Limits
+from twinledger.segments.scans import concatenated
 from twinledger.v1 import telemetry_pb2
 
 PER_BLOCK: Final = 4
@@ -192,8 +193,8 @@ def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
 
 
 def _joined(own: Sequence[Run | Batch]) -> Run:
-    times_us = [*chain.from_iterable(each.samples.times_us for each in own)]
-    values = [*chain.from_iterable(each.samples.values for each in own)]
+    times_us = concatenated([each.samples.times_us for each in own])
+    values = concatenated([each.samples.values for each in own])
     sources = [it for each in own for it in each.sources] if own[1:] else own[0].sources
     return Run(own[0].twin_id, own[0].series, checked_samples(times_us, values), sources)
 

@@ -1,6 +1,7 @@
 """Records samples in order and at most once, and keeps account of those that were not recorded."""
 
 import heapq
+import math
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -45,6 +46,7 @@ from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.values import from_wire
+from twinledger.segments.scans import greatest, surely_within
 
 if TYPE_CHECKING:
     from twinledger.client.delivery.private import committing, courier, oversights, repeats
@@ -138,6 +140,8 @@ class Recorder(Courier):
     def check_samples(self, series: str, latest_us: int, values: Iterable[PropertyValue]) -> None:
         """Raises BAD_SAMPLE_TIME, VALUE_TOO_DEEP or BAD_VALUE for samples that must not be sent."""
         check_not_ahead(series, latest_us, self._session.time.now_us)
+        if surely_within(values, math.inf):
+            return
         for value in values:
             if type(value) in (list, dict):
                 from_wire(to_message(value), self._session.limits)
@@ -147,7 +151,7 @@ class Recorder(Courier):
         """Checks the names and samples of several series."""
         for series, each in samples.items():
             self.check_names(twin_id, series)
-            self.check_samples(series, max(each.times_us, default=0), each.values)
+            self.check_samples(series, greatest(each.times_us) if each else 0, each.values)
 
     def _private_courier(self) -> "courier.PrivateCourier":
         is_call = self._receipts is not None

@@ -34,6 +34,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.segments.scans import greatest, least
 
 if TYPE_CHECKING:
     from twinledger.client.reading.series import recorded_samples
@@ -128,7 +129,7 @@ class TimeChecks:
                 continue
             if part[1].startswith(SERIES):
                 known.recent_us = (*known.recent_us, *times_us[-_RECENT_MAX:])[-_RECENT_MAX:]
-                known.latest_us = max(known.latest_us, *times_us)
+                known.latest_us = max(known.latest_us, greatest(times_us))
             else:
                 known.recent_us = times_us[-1:]
         if unsure:
@@ -147,7 +148,7 @@ class TimeChecks:
     def _needs_read(
         self, known: _Known, times_us: Sequence[int], now_us: int, is_backlog: bool
     ) -> bool:
-        earliest_us = min(times_us)
+        earliest_us: int = least(times_us)
         age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
         if self._read_count < THOROUGH_READS:
             return is_behind or age_us > SECOND_US

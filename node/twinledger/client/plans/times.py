@@ -10,6 +10,7 @@ from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US
+from twinledger.segments.scans import least, surely_ascends
 from twinledger.twins.operations.exposure import path_of
 
 TwinKey: TypeAlias = tuple[str, str]
@@ -69,7 +70,7 @@ def time_warning(
 
 def early_warning(part: TwinKey, times_us: Sequence[int], hint: str = WRONG_UNIT) -> Finding | None:
     """Returns the warning for a time in 1970, which as a datetime may be meant."""
-    if min(times_us) not in EARLY_1970_US:
+    if least(times_us) not in EARLY_1970_US:
         return None
     text = f"{subject(part)} is dated in 1970. {hint}"
     return Finding("TIME_DOUBTFUL", text, twin=part[0], path=part[1])
@@ -93,6 +94,8 @@ def _late(part: TwinKey, times_us: Sequence[int]) -> str | None:
 
 
 def _repeated(part: TwinKey, times_us: Sequence[int], recorded_us: Iterable[int]) -> str | None:
+    if not recorded_us and surely_ascends(times_us):
+        return None
     distinct = set(times_us)
     if repeated := distinct.intersection(recorded_us):
         verb = "already has a sample"

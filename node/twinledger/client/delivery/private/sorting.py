@@ -23,6 +23,7 @@ from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.segments.leaves import NUMBER_TYPES, Leaf
+from twinledger.segments.scans import surely_ascends, types_of
 from twinledger.twins.numbers import double_if_equal
 from twinledger.twins.operations.telemetry import checked_sample_size
 from twinledger.twins.private.keys import HOURS, TWIN_SHIFT, KeyParts
@@ -91,6 +92,7 @@ class Sorter:
         self._periods: dict[SeriesTerms, tuple[list[int], list[_Period]]] = {}
         self._pieces = defaultdict[tuple[str, int], list[_Piece]](list)
         self._bindings: dict[str, Binding] = {}
+        self._postponed: list[Run] = []
         self._until_us = CALENDAR_END_US
         self.refused: list[Refusal] = []
         self.needed: dict[tuple[str, str], Binding] = {}
@@ -98,6 +100,33 @@ class Sorter:
 
     def add(self, runs: Iterable[Run]) -> None:
         """Sorts runs that have samples."""
+        self._sort_postponed()
+        runs = list(runs)
+        if all(map(self._lacks_only_binding, runs)):
+            self._postponed = runs  # most callers bind and sort again, and never ask for parcels
+        else:
+            self._sort(runs)
+
+    def _sort_postponed(self) -> None:
+        self._sort(self._postponed)
+        self._postponed = []
+
+    def _lacks_only_binding(self, run: Run) -> bool:
+        """Returns whether a new binding surely takes all of a run. That is then `needed`."""
+        terms, times_us = self._known.twins[run.twin_id].series[run.series], run.samples.times_us
+        if not (terms.next and surely_ascends(times_us)):
+            return False
+        borders_us, periods = self._periods.get(terms) or self._periods_of(terms, run.twin_id)
+        first, last = (bisect_right(borders_us, times_us[end]) for end in (0, -1))
+        target, _, takes_doubles = periods[first]
+        if first != last or isinstance(target, Fault) or target.number != terms.next.number:
+            return False
+        if not (takes_doubles and types_of(run.samples.values) <= _DOUBLES):
+            return False
+        self.needed[run[:2]] = target
+        return True
+
+    def _sort(self, runs: Iterable[Run]) -> None:
         twins, known_periods, pieces = self._known.twins, self._periods, self._pieces
         for whole in runs:
             twin = twins[whole.twin_id]
@@ -113,7 +142,7 @@ class Sorter:
                     continue
                 day, hour = divmod(first_us // HOUR_US, HOURS)
                 key |= twin.number << TWIN_SHIFT | hour
-                if takes_doubles and _DOUBLES.issuperset(map(type, values)):
+                if takes_doubles and types_of(values) <= _DOUBLES:
                     piece = key, run, values, len(values)
                 elif not (piece := self._fitted(key, run, target))[2]:
                     continue
@@ -123,6 +152,7 @@ class Sorter:
 
     def parcels(self, weight_max: int = WEIGHT_MAX) -> Iterator[Parcel]:
         """Yields as few parcels as possible, the earliest day first."""
+        self._sort_postponed()
         for collection, day in sorted(self._pieces, key=itemgetter(1)):
             head = self._bindings[collection], day, self._known.height, self._until_us
             parcel, total, previous = Parcel(*head), 0, -1
@@ -192,7 +222,7 @@ class Sorter:
         """Refuses the values that cannot be stored, and returns the others."""
         values: list[Any] = run.samples.values
         if (model := self._model(binding)) is None:
-            if float in (types := set(map(type, values))) and int in types:
+            if float in (types := types_of(values)) and int in types:
                 values = [double_if_equal(it) if type(it) is int else it for it in values]
             return key, run, values, _weight(values)
         stored, misfits = [], dict[int, LedgerError]()
@@ -230,9 +260,11 @@ def _cut(run: Run, borders_us: list[int]) -> Iterator[Run]:
         following = borders_us[bisect_right(borders_us, time_us) :][:1]
         return min([time_us - time_us % HOUR_US + HOUR_US, *following])
 
-    if max(times_us) < end_us(min(times_us)):
+    is_sorted = surely_ascends(times_us) or times_us == sorted(times_us)
+    ends_us = (times_us[0], times_us[-1]) if is_sorted else times_us
+    if max(ends_us) < end_us(min(ends_us)):
         yield run
-    elif times_us == sorted(times_us):
+    elif is_sorted:
         start = 0
         while start < len(times_us):
             stop = bisect_left(times_us, end_us(times_us[start]), start)
@@ -255,7 +287,7 @@ def _picked(run: Run, indexes: Sequence[int]) -> Run:
 
 
 def _weight(values: list[Any]) -> int:
-    is_numeric = NUMBER_TYPES.issuperset(map(type, values))
+    is_numeric = types_of(values) <= NUMBER_TYPES
     return len(values) + (0 if is_numeric else len(encode(values)) // _NUMBER_BYTES)
 
 
