@@ -1,10 +1,9 @@
 """Leaves as rows of Arrow tables, and back. Rows are ordered as a seal orders its samples."""
 
-from array import array
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from itertools import accumulate, chain, groupby, pairwise
+from itertools import accumulate, groupby, pairwise
 from typing import Any, Final
 
 import pyarrow as pa
@@ -15,6 +14,7 @@ from twinledger.mirror.database.values import NO_VALUE, columns, sample_columns,
 from twinledger.mirror.lake.manifest import Kind
 from twinledger.mirror.lake.statements import COLUMNS
 from twinledger.segments.leaves import Leaf, read_correction
+from twinledger.segments.scans import concatenated, int_bytes, types_of
 from twinledger.twins.private.keys import PART_MASK, slot_of
 
 pc: Any = compute  # its stubs refuse plain numbers as operands
@@ -34,33 +34,33 @@ _NEGATIVE_ZERO_BITS: Final = -(1 << 63)
 
 def ints(numbers: Iterable[int]) -> Any:
     """Returns a column of ints."""
-    packed = array("q", list(numbers))
-    buffers: Any = [None, pa.py_buffer(packed)]
-    return pa.Array.from_buffers(pa.int64(), len(packed), buffers)
+    items = numbers if isinstance(numbers, list) else list(numbers)
+    buffers: Any = [None, pa.py_buffer(int_bytes(items))]
+    return pa.Array.from_buffers(pa.int64(), len(items), buffers)
 
 
 def sample_table(leaves: Sequence[Leaf], heights: Mapping[int, int], segment: int = 0) -> pa.Table:
     """Returns the rows of a segment's leaves, or else a seal's, given each segment's height."""
     starts = ints(accumulate([len(each.values) for each in leaves], initial=0))
-    times = ints(chain.from_iterable([each.times_us for each in leaves]))
+    times = ints(concatenated([each.times_us for each in leaves]))
     owners = pa.LargeListArray.from_arrays(starts, times).value_parent_indices()
     slots = ints([each.key & ~PART_MASK for each in leaves]).take(owners)
     if segment:
         segments, blocks = pa.repeat(segment, len(times)), pa.repeat(heights[segment], len(times))
     else:
-        numbers = list(chain.from_iterable([each.segments for each in leaves]))
+        numbers = concatenated([each.segments for each in leaves])
         segments, blocks = ints(numbers), ints(map(heights.__getitem__, numbers))
         ends = pc.run_end_encode(pc.add(pc.shift_left(owners, 40), segments)).run_ends
         starts = pa.concat_arrays([ints([0]), ends.cast(pa.int64())])
         owners = pa.LargeListArray.from_arrays(starts, times).value_parent_indices()
     positions = pc.subtract(pc.cumulative_sum(pa.repeat(1, len(times)), -1), starts.take(owners))
-    values = _value_columns(list(chain.from_iterable([each.values for each in leaves])))
+    values = _value_columns(concatenated([each.values for each in leaves]))
     address = [slots, times, segments, positions, blocks]
     return pa.table([*address, *values], schema=SCHEMAS[Kind.SAMPLES])
 
 
 def _value_columns(values: list[Any]) -> list[Any]:
-    types, nothing = set(map(type, values)), pa.nulls(len(values), pa.string())
+    types, nothing = types_of(values), pa.nulls(len(values), pa.string())
     if types == {int}:
         exact = ints(values)
         rounded = exact.cast(pa.float64(), safe=False)
@@ -118,7 +118,13 @@ def in_order(tables: Sequence[pa.Table]) -> pa.Table:
     if not len(table):
         return table
     keys = pa.record_batch({"key": _keys(table), "segment": table["segment"].combine_chunks()})
+    if all(map(_never_falls, keys.columns)):
+        return table
     return table.take(pc.sort_indices(keys, [("key", "ascending"), ("segment", "ascending")]))
+
+
+def _never_falls(column: Any) -> bool:
+    return not pc.any(pc.less(column[1:], column[:-1])).as_py()
 
 
 def merged(runs: Iterable[Iterator[pa.Table]]) -> Iterator[pa.Table]:
@@ -128,14 +134,21 @@ def merged(runs: Iterable[Iterator[pa.Table]]) -> Iterator[pa.Table]:
     while heads:
         border, parts = min(_sort_key(table, -1) for table in heads.values()), []
         for run, table in list(heads.items()):
-            count = bisect_right(range(len(table)), border, key=partial(_sort_key, table))
-            parts.append(table.slice(0, count))
+            count = _rows_up_to(table, border)
+            if count:
+                parts.append(table.slice(0, count))
             heads[run] = table.slice(count)
             if len(heads[run]) * 2 < sizes[run] and (more := next(run, None)) is not None:
                 heads[run], sizes[run] = pa.concat_tables([heads[run], more]), len(more)
             if not len(heads[run]):
                 del heads[run]
         yield in_order(parts) if len(parts) > 1 else parts[0]
+
+
+def _rows_up_to(table: pa.Table, border: tuple[int, int, int]) -> int:
+    if _sort_key(table, 0) > border:  # as for all runs but one, if each has other twins
+        return 0
+    return bisect_right(range(len(table)), border, key=partial(_sort_key, table))
 
 
 def _sort_key(table: pa.Table, row: int) -> tuple[int, int, int]:
