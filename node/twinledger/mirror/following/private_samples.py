@@ -7,7 +7,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NoReturn
 
-from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
+from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled, transport_of
+from twinledger.client.internal.writing import sender_of
 from twinledger.consortium.members import load_consortium
 from twinledger.files.extras import missing_extra
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
@@ -20,11 +21,11 @@ from twinledger.mirror.lake import messages
 from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.manifest import Head, lake_errors
 from twinledger.mirror.lake.messages import Call, News, Reply, Start, framed
-from twinledger.mirror.lake.node_calls import NodeCalls
+from twinledger.mirror.lake.node_calls import Client, NodeCalls
 from twinledger.mirror.lake.report import LakeReport
 from twinledger.twins.private.collections import COLLECTIONS, Collection, is_holder
 
-_MODULE: Final = "twinledger.mirror.lake.keeping.process"
+_MODULE: Final = "twinledger.mirror.lake.keeping"
 _NICENESS: Final = 2
 _LOOK_SECONDS: Final = 0.5
 _LOOK_REST_FACTOR: Final = 50
@@ -88,7 +89,7 @@ class PrivateSamples:
             raise missing_extra("mirror", ModuleNotFoundError(name=library))
         follower = self._follower
         name = await asyncio.to_thread(messages.mirror_name, self._lake.folder.parent)
-        calls = NodeCalls(follower.ledger, lambda: follower.progress.caught_up, name, rate)
+        calls = NodeCalls(self._client, lambda: follower.progress.caught_up, name, rate)
         async with children.running("lake", ["-m", _MODULE], niceness=_NICENESS) as child:
             child.writer.write(framed(Start(self._url, self._lake.folder, follower.identity)))
             tasks: set[asyncio.Task[None]] = {asyncio.create_task(self._announce_blocks(child))}
@@ -103,6 +104,10 @@ class PrivateSamples:
                         task.add_done_callback(tasks.discard)
             finally:
                 await cancel_and_wait(*tasks)
+
+    async def _client(self) -> Client:
+        ledger = await self._follower.ledger()
+        return Client(transport_of(ledger), sender_of(ledger))
 
     async def _announce_blocks(self, child: children.Child) -> None:
         with suppress(ConnectionError):

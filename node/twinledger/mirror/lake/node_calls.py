@@ -5,17 +5,25 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from twinledger.client import Ledger
-from twinledger.client.internal.connection import transport_of
-from twinledger.client.internal.writing import sender_of
 from twinledger.mirror.lake.manifest import DayId
 from twinledger.twins.private.days import Day, Seal, SegmentEntry
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.private_series_pb2 import AnswerSeal, SealDay
 
+if TYPE_CHECKING:  # the writer only names these calls, and starts sooner without the client
+    from twinledger.client.internal.connection import SegmentTransport
+    from twinledger.client.internal.writing import Sender
+
 _STAGING_SECONDS: Final = 120.0
+
+
+class Client(NamedTuple):
+    """The parts of a connected client that the calls use."""
+
+    transport: "SegmentTransport"
+    sender: "Sender"
 
 
 class NodeCalls:
@@ -23,12 +31,12 @@ class NodeCalls:
 
     def __init__(
         self,
-        ledger: Callable[[], Awaitable[Ledger]],
+        client: Callable[[], Awaitable[Client]],
         is_caught_up: Callable[[], bool],
         name: str,
         calls_per_second: float,
     ) -> None:
-        self._connected, self._is_caught_up, self._name = ledger, is_caught_up, name
+        self._connected, self._is_caught_up, self._name = client, is_caught_up, name
         self._spacing_s, self._next_s = 1 / calls_per_second, 0.0
 
     async def is_caught_up(self) -> bool:
@@ -39,20 +47,20 @@ class NodeCalls:
         self, at: DayId, record: Day, after: int, digest: bytes
     ) -> list[SegmentEntry]:
         """Returns the entries that lead from a digest to a day's record."""
-        return await transport_of(await self._ledger()).entries(*at, record, after, digest)
+        return await (await self._client()).transport.entries(*at, record, after, digest)
 
     async def segment(self, at: DayId, entry: SegmentEntry) -> bytes:
         """Returns a segment's file, unchecked."""
-        pieces = transport_of(await self._ledger()).read(*at, entry, self._name)
+        pieces = (await self._client()).transport.read(*at, entry, self._name)
         return b"".join([each async for each in pieces])
 
     async def used_seal(self, at: DayId, record: Day) -> Seal | None:
         """Returns the seal from which the node answers."""
-        return await transport_of(await self._ledger()).used_seal(*at, record)
+        return await (await self._client()).transport.used_seal(*at, record)
 
     async def download(self, at: DayId, seal: Seal, path: Path) -> None:
         """Fills an empty file with a seal, unchecked."""
-        transport = transport_of(await self._ledger())
+        transport = (await self._client()).transport
         with await asyncio.to_thread(path.open, "r+b") as file:
             async with aclosing(transport.read(*at, seal, self._name)) as pieces:
                 async for piece in pieces:
@@ -62,22 +70,22 @@ class NodeCalls:
         self, operation: SealDay, path: Path, readers: Sequence[str], expires_at_us: int
     ) -> None:
         """Stages a seal and commits it. One copy is enough, because the segments still exist."""
-        transport = transport_of(await self._ledger())
+        transport = (await self._client()).transport
         with await asyncio.to_thread(path.open, "rb") as file:
             await transport.stage(
                 operation, file, readers, expires_at_us, copies=1, timeout_seconds=_STAGING_SECONDS
             )
-        await sender_of(await self._ledger()).commit([Operation(seal_day=operation)])
+        await (await self._client()).sender.commit([Operation(seal_day=operation)])
 
     async def answer(self, operation: AnswerSeal) -> None:
         """Confirms or disputes a seal."""
-        await sender_of(await self._ledger()).commit([Operation(answer_seal=operation)])
+        await (await self._client()).sender.commit([Operation(answer_seal=operation)])
 
     async def confirm(self, height: int, time_us: int) -> int:
         """States how far the lake has erased, and returns the time by which days expire."""
-        return await transport_of(await self._ledger()).confirm(self._name, height, time_us)
+        return await (await self._client()).transport.confirm(self._name, height, time_us)
 
-    async def _ledger(self) -> Ledger:
+    async def _client(self) -> Client:
         now_s = time.monotonic()
         self._next_s = max(self._next_s + self._spacing_s, now_s)
         await asyncio.sleep(self._next_s - now_s)

@@ -284,10 +284,15 @@ def test_a_seal_reads_only_a_few_runs_at_once(site, owner, monkeypatch):
     assert (max(counts), site.seals[-1].segments, owner.values()) == (2, 4, [0, 1, 2, 3])
 
 
-def test_the_writer_s_process_makes_its_first_column_without_pandas():
-    program = """from twinledger.mirror.lake.keeping import process as it
-it._Mirror = it.socket_to_mirror = lambda *_: None
-it._keep = lambda _: print(len(it.pa.repeat(1, 3)), "pandas" in it.sys.modules, flush=True)
-it.main()"""
+def test_the_writer_s_process_makes_its_first_column_without_pandas_numpy_or_the_client():
+    program = """import runpy, sys
+from twinledger.mirror import children
+def report():
+    children.import_deferred()
+    column = sys.modules["pyarrow"].repeat(1, 3)
+    print(len(column), *{"pandas", "numpy", "twinledger.client.ledger"} & sys.modules.keys())
+    sys.exit()
+children.socket_to_mirror = report
+runpy.run_module("twinledger.mirror.lake.keeping", run_name="__main__")"""
     child = subprocess.run([sys.executable, "-c", program], capture_output=True, check=False)
-    assert child.stdout == b"3 False\n"
+    assert child.stdout == b"3\n"

@@ -6,5 +6,6 @@ arrived meanwhile. Only a long job erases or drops a day, so no other finds its 
 Read in this order: `rows` (leaves as tables, and back), `store` (files), `work` (what all jobs
 share), `survey` (what the ledger says), `intake` (segments), `figures` (corrections and totals),
 `compaction`, `erasing`, `seal_files` (making and comparing seals), `loans` and `borrowing` (a day
-from its seal), `sealing` (when to do these), `recovery`, `keeper` (the order of jobs), `process`.
+from its seal), `sealing` (when to do these), `recovery`, `keeper` (the order of jobs), `process`
+and `__main__` (its start).
 """

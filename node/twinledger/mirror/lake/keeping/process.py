@@ -1,9 +1,7 @@
 """The child process that writes the lake. It ends at once when its mirror does."""
 
-import gc
 import os
 import socket
-import sys
 import threading
 import time
 from concurrent.futures import Future
@@ -22,8 +20,6 @@ from twinledger.mirror.lake.messages import LENGTH_BYTES, Call, News, Start, fra
 
 _IDLE_SECONDS: Final = 1.0
 _REST_SECONDS: Final = 0.05
-_OBJECTS_BETWEEN_COLLECTIONS: Final = 200_000
-"""Leaves are many small lists without cycles."""
 
 
 class _Mirror:
@@ -68,15 +64,6 @@ class _Mirror:
             os._exit(0)
 
 
-class WithoutPandas:
-    """Hides pandas, which pyarrow would load in vain. With None in `sys.modules`, pyarrow fails."""
-
-    def find_spec(self, name: str, *_: object) -> None:
-        """Leaves any other module to the next finder."""
-        if name == "pandas":
-            raise ModuleNotFoundError(name=name)
-
-
 def _keep(mirror: _Mirror) -> NoReturn:
     url, folder, identity = mirror.start
     with lake_errors(folder):
@@ -94,16 +81,10 @@ def _keep(mirror: _Mirror) -> NoReturn:
 def main() -> None:
     """Keeps the lake that the mirror names, and tells it why if that is impossible."""
     mirror = _Mirror(socket_to_mirror())
-    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     pa.set_cpu_count(1)
-    sys.meta_path.insert(0, WithoutPandas())
     try:
         _keep(mirror)
     except Exception as error:  # noqa: BLE001 - its traceback might quote a sample
         mirror.send(without_values(error))
     finally:
         os._exit(1)
-
-
-if __name__ == "__main__":
-    main()
