@@ -11,6 +11,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
+from twinledger.files import platform
+
 _SUFFIX: Final = ".protocol"
 
 _logger = logging.getLogger(__name__)
@@ -72,7 +74,8 @@ class Reporters:
                 with path.open("ab") as file:
                     file.write(f"\n{self._prefix}{member}\n".encode())  # the last line may be torn
                     file.flush()
-                    os.fsync(file.fileno())
+                    platform.sync(file.fileno())
+                platform.sync_directory(path.parent)
         except OSError as error:
             return f"{path}: {error.strerror}"
         return ""
