@@ -75,8 +75,10 @@ def stopping(*_: object) -> Refusal:
 
 
 def is_kept_back(client: Client, *operations: Operation) -> None:
-    with fails("CONNECTION_LOST", "STOPPING"):
+    """The timeout can cut off a call to the own node, and the outcome is then unknown."""
+    with pytest.raises(ClientError) as caught:
         client.call("submit", operations=messages(*operations), timeout_seconds=0.5)
+    assert caught.value.code in ("CONNECTION_LOST", "STOPPING", "OUTCOME_UNKNOWN")
 
 
 @pytest.fixture
