@@ -243,8 +243,10 @@ def files(site: Site, tmp_path):
         profile, key = tmp_path / "p.toml", tmp_path / "key"
         profile_of(own, liar).save(profile)
         site.admin.save(key)
-        told, line = tmp_path / "p.toml.protocol", f"{site.profile.chain_id.hex()} utility"
-        yield SimpleNamespace(own=own, liar=liar, paths=(profile, key), told=told, line=line)
+        reporters, line = tmp_path / "p.toml.protocol", f"{site.profile.chain_id.hex()} utility"
+        yield SimpleNamespace(
+            own=own, liar=liar, paths=(profile, key), reporters=reporters, line=line
+        )
 
 
 @pytest.mark.parametrize("file", ["new", "torn", "saved on Windows", "unreadable"])
@@ -252,15 +254,15 @@ def test_a_client_that_restarts_and_reaches_only_a_liar_still_knows_of_protocol_
     driver: Driver, secret: Operation, files, file: str
 ):
     if file == "unreadable":
-        files.told.mkdir()
+        files.reporters.mkdir()
     elif file == "saved on Windows":
-        files.told.write_bytes(f"{files.line}\r\n".encode("utf-8-sig"))
+        files.reporters.write_bytes(f"{files.line}\r\n".encode("utf-8-sig"))
     else:
         if file == "torn":
-            files.told.write_text(files.line[:9])
+            files.reporters.write_text(files.line[:9])
         for _ in range(2):
             with driver.connect(*files.paths, discover=False):
-                assert files.told.read_text().splitlines().count(files.line) == 1
+                assert files.reporters.read_text().splitlines().count(files.line) == 1
     files.own.refuse = stopping
     with driver.connect(*files.paths, discover=False) as client:
         is_kept_back(client, secret)
@@ -283,13 +285,13 @@ def test_protocol_3_is_remembered_when_the_profile_changes(
     assert b"a secret" not in files.liar.received
 
 
-@pytest.mark.parametrize("told", ["of another chain", "by a member that it may not ask"])
+@pytest.mark.parametrize("entry", ["of another chain", "by a member that it may not ask"])
 def test_public_samples_get_through_one_node_whatever_other_clients_were_told(
-    driver: Driver, ledger: SyncLedger, twin: str, files, told: str
+    driver: Driver, ledger: SyncLedger, twin: str, files, entry: str
 ):
     files.own.refuse = stopping
-    files.told.write_text(f"{'0' * 64} utility" if told == "of another chain" else files.line)
-    if told != "of another chain":
+    files.reporters.write_text(f"{'0' * 64} utility" if entry == "of another chain" else files.line)
+    if entry != "of another chain":
         profile_of(files.liar).save(files.paths[0])
     with driver.connect(*files.paths, discover=False) as client:
         client.call("submit", operations=messages(op.create_twin(twin), op.record(twin, SAMPLES)))
@@ -300,7 +302,7 @@ def test_public_samples_get_through_one_node_whatever_other_clients_were_told(
 def test_a_client_that_cannot_note_protocol_3_goes_on_and_says_what_to_do(
     driver: Driver, twin: str, files, tmp_path, capfd
 ):
-    files.told.symlink_to(tmp_path / "no folder" / "file")
+    files.reporters.symlink_to(tmp_path / "no folder" / "file")
     with (
         running_driver(driver.language) as captured,
         captured.connect(*files.paths, discover=False) as client,
