@@ -1,1 +1,1 @@
-"""Real servers of other makers: PostgreSQL and MQTT brokers."""
+"""Real servers of other makers: PostgreSQL, MQTT brokers and more."""
