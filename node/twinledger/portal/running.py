@@ -20,6 +20,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.metrics import plain_http
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.following.iceberg_tables import IcebergTables, LakeSettings
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.measuring import keep_measuring
 from twinledger.mirror.following.private_samples import PrivateSamples
@@ -92,6 +93,7 @@ async def run(
     keys: Keys | None = None,
     webhooks_file: Path | None = None,
     access_file: Path | None = None,
+    lake: LakeSettings | None = None,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
 
@@ -119,7 +121,7 @@ async def run(
         public = PublicServer(mirror, folder, database_url)
         outputs = partial(_report_outputs, webhooks, access, public)
         parts = [
-            *_following(mirror, folder, database_url),
+            *_following(mirror, folder, database_url, lake),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
             public.run(),
@@ -151,13 +153,16 @@ async def _open_mirror(
     return mirror
 
 
-def _following(mirror: Mirror, folder: Path, url: str) -> list[Coroutine[None, None, object]]:
+def _following(
+    mirror: Mirror, folder: Path, url: str, lake: LakeSettings | None
+) -> list[Coroutine[None, None, object]]:
     """Returns the parts that fill and measure the database and the lake."""
     database, follower = mirror.database, mirror.follower
     return [
         follower.run(),
         GapFiller(database, url, follower.store, follower.tracker).run(),
         PrivateSamples(database, url, follower).run(),
+        *([IcebergTables(database, url, follower, lake).run()] if lake else []),
         keep_measuring(folder, database, follower.tracker),
     ]
 

@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from twinledger.cli.mirror import iceberg
 from twinledger.cli.mirror.lake import lake_status, lake_text
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror, source_of
 from twinledger.cli.shell.connection import Connection
@@ -36,6 +37,9 @@ from twinledger.mirror.lake.manifest import FOLDER_NAME
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.phrases import plural
+
+if TYPE_CHECKING:
+    from twinledger.mirror.iceberg.checking import TablesCheck
 
 _Heights = tuple[tuple[int, int], ...]
 """Ranges, each with its first and last height."""
@@ -67,14 +71,45 @@ class _Repair:
     is_flag=True,
     help="Replace what is damaged, if it can be copied or replayed. The mirror must be stopped.",
 )
-def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
+@click.option(
+    "--only", type=click.Choice(["database", "lake"]), help="Check only this one of the two."
+)
+@click.option(
+    "--heights",
+    metavar="FIRST-LAST",
+    callback=iceberg.parse_heights,
+    help="Check only the lake, for these blocks. Without LAST, up to the newest.",
+)
+def check_mirror(
+    connection: Connection, files: Files, repair: bool, only: str | None, heights: range | None
+) -> None:
     """Checks every table of a mirror against a block that the members signed.
 
     It compares the raw records and every stored transaction with that block, and derives all other
     rows again. The mirror may run meanwhile, and its node may be down. It exits with 1 if anything
     differs, or if the mirror is still copying.
+
+    If the mirror keeps Iceberg tables, it then compares those with the database.
     """
     chain_id = connection.target.trusted.chain_id
+    if heights and only == "database":
+        raise click.UsageError("--heights is for the lake; the database is checked whole.")
+    if heights or only == "lake":
+        if (tables := iceberg.check_part(files, chain_id, heights, repairs=repair)) is None:
+            raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+        if wants_json():
+            print_json({"iceberg": asdict(tables)})
+    else:
+        tables = _check_database(connection, files, repair=repair, with_tables=only is None)
+    if tables:
+        iceberg.conclude(tables, repairs=repair)
+
+
+def _check_database(
+    connection: Connection, files: Files, *, repair: bool, with_tables: bool
+) -> "TablesCheck | None":
+    """Prints its result. If that is sound, it can serve to check the Iceberg tables."""
+    chain_id, tables = connection.target.trusted.chain_id, None
     with closing(Database.open(files.database)) as database:
         require_mirror(database, chain_id)
         if repair:
@@ -87,15 +122,18 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
             of_lake = check_lake(database, files.folder / FOLDER_NAME)
     report, (lake, warnings) = _with_findings(checked.report, of_lake), lake_status(files.folder)
     checked = replace(checked, report=report)
-    if wants_json():
-        print_json(_report_json(checked, result) | ({"lake": asdict(lake)} if lake else {}))
-    else:
+    if not wants_json():
         _print(checked)
         _print_repair(result)
         if lake:
             click.echo(f"Private samples: {lake_text(lake)}.")
         if repair and of_lake:
             click.echo("Start the mirror: it takes the damaged days of private samples again.")
+    if with_tables and not report.finding_count and report.height is not None:
+        tables = iceberg.check_part(files, chain_id, None, repairs=repair)
+    if wants_json():
+        parts = {name: asdict(it) for name, it in (("lake", lake), ("iceberg", tables)) if it}
+        print_json(_report_json(checked, result) | parts)
     print_warnings(warnings)
     if result.damaged_heights:
         heights = _heights_text(result.damaged_heights)
@@ -109,6 +147,7 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
         raise LedgerError(Code.MIRROR_DAMAGED, plural(report.finding_count, "finding"))
     if report.height is None and not repair:
         raise LedgerError(Code.MIRROR_NOT_READY, "only its history could be checked")
+    return tables
 
 
 def _check(database: Database, connection: Connection) -> _Checked:

@@ -19,6 +19,9 @@ COMMANDS: Final = {
     "compact": LazyCommand(
         f"{_HERE}.compact", "compact_mirror", "mirror", "Free the passing totals that 1.1.0 stored."
     ),
+    "drop-lake": LazyCommand(
+        f"{_HERE}.iceberg", "drop_lake", "mirror", "Delete a mirror's Iceberg tables."
+    ),
     "seal": LazyCommand(f"{_HERE}.lake", "seal", "mirror", "Seal your private samples now."),
     "retire": LazyCommand(
         f"{_HERE}.lake", "retire", "mirror", "Tell your node that a mirror is destroyed."

@@ -97,6 +97,19 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     is_flag=True,
     help="Copy the state instead of executing missed blocks, and answer no query meanwhile.",
 )
+@click.option(
+    "--lake",
+    metavar="LOCATION",
+    help="Keep the samples as Iceberg tables too, in a folder or at s3://BUCKET/PREFIX.",
+)
+@click.option(
+    "--lake-every",
+    type=click.IntRange(1, 86_400),
+    default=60,
+    show_default=True,
+    metavar="SECONDS",
+    help="How often new samples go there.",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -116,6 +129,8 @@ def run(
     access_log: Path | None,
     no_triggers: bool,
     copy_when_behind: bool,
+    lake: str | None,
+    lake_every: int,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -145,15 +160,17 @@ def run(
         settings = replace(settings, require_login=True)
     if sign:  # imports keep notes, and a service or a container has no home to write to
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
+    from twinledger.cli.mirror.iceberg import lake_settings
     from twinledger.portal import running  # slow to import
 
+    tables = lake_settings(files.folder, lake, lake_every)
     configure_logs(source.identity.name, "info", hides_error_texts=True)
     address = names.host_and_port(probes) if probes else None
     announce = partial(_announce, settings)
     arguments = source, files.folder, files.database, settings, announce, address
     access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
     run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
-    run_mirror = partial(run_mirror, copies_when_behind=copy_when_behind)
+    run_mirror = partial(run_mirror, copies_when_behind=copy_when_behind, lake=tables)
     asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
+from twinledger.cli.mirror.iceberg import TablesStatus, tables_fields, tables_status
 from twinledger.cli.mirror.lake import lake_status, lake_text
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
@@ -54,6 +55,7 @@ class Status:
     public_url: str | None = None
     growth: Growth = field(default_factory=Growth)
     lake: LakeReport | None = None
+    iceberg: TablesStatus | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -73,6 +75,7 @@ def status(connection: Connection, files: Files) -> None:
             report.warnings += [each for each in problems if each]
             _add_outputs(report, running.outputs or OutputReport(), files.folder)
         _add_database(report, database, connection.target.trusted.chain_id)
+    report.warnings += report.iceberg.warnings(files.folder) if report.iceberg else []
     report.lake, warnings = lake_status(files.folder)
     report.warnings += warnings
     _add_ledger(report, connection)
@@ -103,7 +106,7 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
     try:
         require_mirror(database, chain_id)
         with database.reading(any_version=True) as snapshot:
-            position = read_position(snapshot)
+            position, report.iceberg = read_position(snapshot), tables_status(snapshot)
         _add_past(report, database)
     except LedgerError as error:
         if report.pid is None and not CATALOGUE[error.code].waiting_helps:
@@ -205,6 +208,7 @@ def _print(report: Status, *, sees_disk: bool) -> None:
             ("whole history", bodies),
             *_past_fields(report),
             *([("private samples", lake_text(report.lake))] if report.lake else []),
+            *(tables_fields(report.iceberg) if report.iceberg else []),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
             *([("public pages", report.public_url)] if report.public_url else []),

@@ -135,6 +135,19 @@ MIRROR: dict[Code, Entry] = {
         " one.",
         STATE,
     ),
+    Code.LAKE_UNAVAILABLE: Entry(
+        "The mirror cannot use the folder or the bucket of its lake",
+        "If the store is down or full, mend that: the mirror continues by itself. If its address or"
+        " keys are wrong, correct them and restart the mirror.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.LAKE_DAMAGED: Entry(
+        "The lake is not as the mirror wrote it",
+        "Stop the mirror, check it with --repair, and start it: it writes those files again. Find"
+        " out who else can write to the store.",
+        LOST,
+    ),
     # Questions.
     Code.BAD_FILTER: Entry(
         "The filter is not understood",

@@ -628,6 +628,37 @@ subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level 
     _required("height", BigInteger),  # of the last of those headers
 )
 
+# The Iceberg tables' index (see `lake_index`), and their catalogue as other engines expect it.
+
+lake: Final = _table(
+    "lake",
+    *(_key("lake_id"), _required("location", Text)),
+    *(_required(name, BigInteger) for name in ("revision", "public_height", "private_height")),
+    _required("keeps_versions", Boolean),
+)
+_RANGES: Final = [f"{end}_{name}" for name in ("slot", "us", "height") for end in ("first", "last")]
+lake_files: Final = _table(
+    "lake_files",
+    *(_key("table_name"), _key("day", BigInteger), _key("digest")),
+    *(_required(name, BigInteger) for name in ("size", "row_count")),
+    _required("parts", LargeBinary),
+    *(_required(name, BigInteger) for name in _RANGES),
+    *(*map(_required, ("first_twin", "last_twin", "run")), _required("position", Integer)),
+    *(_required(name, BigInteger) for name in ("height", "revision")),
+    _required("damaged", Boolean),
+)
+iceberg_tables: Final = _table(
+    "iceberg_tables",
+    *map(_key, ("catalog_name", "table_namespace", "table_name")),
+    *(Column(name, Text) for name in ("metadata_location", "previous_metadata_location")),
+    Column("iceberg_type", _NAME),
+)
+iceberg_namespace_properties: Final = _table(
+    "iceberg_namespace_properties",
+    *map(_key, ("catalog_name", "namespace", "property_key")),
+    _required("property_value", Text),
+)
+
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
@@ -649,6 +680,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
     **dict.fromkeys((record_versions, version_ranges, replay_failures), 10),
     **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 11),
+    **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 12),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

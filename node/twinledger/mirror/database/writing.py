@@ -18,7 +18,7 @@ from sqlalchemy import Connection, delete, func, insert, select, update
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.database import bulk, schema, state_tables, subtrees
+from twinledger.mirror.database import bulk, lake_index, schema, state_tables, subtrees
 from twinledger.mirror.database.alarm_tables import reopen_alarms, store_alarms
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
@@ -225,6 +225,16 @@ class Writer:
             versions.store_failure(connection, height, storable(problem))
             return read_position(connection)
 
+    def commit_lake(self, commit: lake_index.Commit) -> None:
+        """Changes the Iceberg tables, or raises MIRROR_NOT_READY if a cut has come between."""
+        with self._transaction() as connection:
+            lake_index.store_commit(connection, commit)
+
+    def forget_lake(self) -> None:
+        """Removes the Iceberg tables from the index and the catalogue."""
+        with self._transaction() as connection:
+            lake_index.forget(connection)
+
     def cut(self, height: int) -> Position:
         """Removes the blocks above a height. If there were any, the state must be replaced."""
         with self._transaction() as connection:
@@ -252,6 +262,7 @@ class Writer:
             for table in (*schema.HISTORY_TABLES, *schema.VERSION_TABLES, schema.version_ranges):
                 connection.execute(delete(table))
             connection.execute(delete(schema.replay_failures))
+            lake_index.cut(connection, -1)
             self._upkeep.restart()
             _set(connection, **_EMPTY)
             return read_position(connection)
@@ -443,6 +454,7 @@ def _cut(connection: Connection, height: int) -> None:
         connection.execute(delete(table).where(table.c.height > height))
     connection.execute(delete(schema.changes).where(schema.changes.c.copied_at_height > height))
     versions.cut(connection, height)
+    lake_index.cut(connection, height)
     reopen_alarms(connection)
     state_tables.empty_state(connection)
     blocks = schema.blocks.c

@@ -5,7 +5,7 @@ import logging
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled, transport_of
 from twinledger.client.internal.writing import sender_of
@@ -88,14 +88,14 @@ class PrivateSamples:
         if library := missing_library():
             raise missing_extra("mirror", ModuleNotFoundError(name=library))
         follower = self._follower
-        name = await asyncio.to_thread(messages.mirror_name, self._lake.folder.parent)
+        name = messages.mirror_name(self._lake.folder.parent)  # in a thread it could be made twice
         calls = NodeCalls(self._client, lambda: follower.progress.caught_up, name, rate)
         async with children.running("lake", ["-m", _MODULE], niceness=_NICENESS) as child:
             child.writer.write(framed(Start(self._url, self._lake.folder, follower.identity)))
             tasks: set[asyncio.Task[None]] = {asyncio.create_task(self._announce_blocks(child))}
             try:
                 while True:
-                    message = await _receive(child)
+                    message = await receive(child)
                     if isinstance(message, News):
                         self._lake.note(message.head)
                         self._report(message.report)
@@ -136,14 +136,15 @@ class PrivateSamples:
         self._follower.tracker.note_lake(report)
 
 
-async def _receive(child: children.Child) -> Call | News:
+async def receive(child: children.Child) -> Any:
+    """Returns a child's next message, or raises the error that it sends or ends with."""
     try:
         length = int.from_bytes(await child.reader.readexactly(messages.LENGTH_BYTES))
         raw = await child.reader.readexactly(length)
     except (asyncio.IncompleteReadError, ConnectionError):
         detail = f"its process ended with the status {await child.status()}"
         raise LedgerError(Code.INTERNAL, detail) from None
-    message: Call | News | LedgerError = messages.unframed(raw)
+    message = messages.unframed(raw)
     if isinstance(message, LedgerError):
         raise message
     return message

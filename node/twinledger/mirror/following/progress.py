@@ -42,6 +42,15 @@ class PastReport:
 
 
 @dataclass(frozen=True, slots=True)
+class TablesReport:
+    """The height that all Iceberg tables have reached, and the reason why they wait, or None."""
+
+    height: int = 0
+    keeps_versions: bool = False
+    problem: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Progress:
     """A follower's state at one moment.
 
@@ -59,6 +68,7 @@ class Progress:
         growth: How fast its database grows; None likewise.
         missed_blocks: Whether it is not caught up because it has had to execute missed blocks.
         lake: Its private samples; None while its member holds none.
+        tables: Its Iceberg tables; None if it keeps none.
     """
 
     phase: Phase = Phase.STARTING
@@ -73,6 +83,7 @@ class Progress:
     growth: Growth | None = None
     missed_blocks: bool = False
     lake: LakeReport | None = None
+    tables: TablesReport | None = None
 
     def not_ready(self, detail: str = "") -> LedgerError:
         """Returns the error for a request that needs a mirror which has caught up."""
@@ -208,6 +219,10 @@ class Tracker:
     def note_lake(self, report: LakeReport) -> None:
         """Records the state of the private samples."""
         self._set(replace(self.progress, lake=report))
+
+    def note_tables(self, report: TablesReport) -> None:
+        """Records how far the Iceberg tables have come."""
+        self._set(replace(self.progress, tables=report))
 
     def note_growth(self, growth: Growth) -> None:
         """Records how fast the database grows."""

@@ -68,8 +68,9 @@ class StatusFile:
     ) -> None:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
-        if error is None and progress.lake:
-            error = _brief(progress.lake.problem, 2 * _ERROR_LENGTH_MAX)
+        problems = (each.problem for each in (progress.lake, progress.tables) if each)
+        briefs = (_brief(each, 2 * _ERROR_LENGTH_MAX) for each in problems)
+        error = error or " ".join(filter(None, briefs)) or None
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
             tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),

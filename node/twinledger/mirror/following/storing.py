@@ -10,6 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import is_database_failure
+from twinledger.mirror.database.lake_index import Commit
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
@@ -53,6 +54,10 @@ class Store:
         """Works for about so long on the trees that checkpoints lack; returns whether more do."""
         future = self._thread.submit(lambda: self._opened().advance_trees(seconds))
         return await asyncio.wrap_future(future)
+
+    async def commit_lake(self, commit: Commit) -> None:
+        """Changes the Iceberg tables."""
+        await asyncio.wrap_future(self._thread.submit(lambda: self._opened().commit_lake(commit)))
 
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""

@@ -5,5 +5,6 @@ writes them. Neither library is loaded until the member holds a collection.
 
 Reading, in this order: `manifest` (which files count), `statements` (their columns, as SQL),
 `engine` (DuckDB), `integrity` (checksums), `holding` (lost bindings) and `snapshot` (queries).
-Writing: `keeping`, with `messages` and `node_calls`. For operators: `report` and `checking`.
+Writing: `keeping`, with `messages`, `node_calls` and `copies`.
+For operators: `report` and `checking`.
 """

@@ -13,6 +13,7 @@ from twinledger.mirror.following.progress import (
     PastReport,
     Phase,
     Progress,
+    TablesReport,
     TriggerReport,
 )
 from twinledger.mirror.lake.report import LakeReport
@@ -38,6 +39,8 @@ class ProgressCollector(Collector):
             yield from _of_past(progress.past)
         if progress.lake is not None:
             yield from _of_lake(progress.lake, progress.height or 0)
+        if progress.tables is not None:
+            yield from _of_tables(progress.tables, progress.height or 0)
         if (report := self._triggers()) is not None:
             yield from _of_triggers(report)
         yield from _of_outputs(self._outputs())
@@ -80,6 +83,13 @@ def _of_lake(report: LakeReport, height: int) -> Iterator[Metric]:
         ("problem", "1 while its status names one.", report.problem is not None),
     ):
         yield gauge(f"mirror_lake_{suffix}", text, value)
+
+
+def _of_tables(report: TablesReport, height: int) -> Iterator[Metric]:
+    name, lag = "mirror_iceberg", max(height - report.height, 0)
+    yield gauge(f"{name}_lag_blocks", "Blocks that its Iceberg tables lack.", lag)
+    yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)
+    yield gauge(f"{name}_versioned", "1 if their bucket keeps versions.", report.keeps_versions)
 
 
 def _of_triggers(report: TriggerReport) -> Iterator[Metric]:

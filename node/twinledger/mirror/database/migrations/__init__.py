@@ -11,12 +11,12 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Format, Migration, Progress
-from twinledger.mirror.database.migrations import v7, v8, v9, v10, v11
+from twinledger.mirror.database.migrations import v7, v8, v9, v10, v11, v12
 
-_PREVIOUS: Final = 10
+_PREVIOUS: Final = 11
 
 
-def _to_version_11(connection: Connection, progress: Progress) -> None:
+def _to_version_12(connection: Connection, progress: Progress) -> None:
     version = connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one()
     steps: dict[int, Callable[[], None]] = {
         7: lambda: v7.migrate(connection, progress),
@@ -24,22 +24,23 @@ def _to_version_11(connection: Connection, progress: Progress) -> None:
         9: lambda: v9.migrate(connection, progress),
         10: lambda: v10.migrate(connection),
         11: lambda: v11.migrate(connection),
+        12: lambda: v12.migrate(connection),
     }
     for step in (step for result, step in steps.items() if result > version):
         step()
 
 
-_TO_VERSION_11: Final = Migration(
-    "the tables get what they lack of this version, such as checkpoints for proofs", _to_version_11
+_TO_VERSION_12: Final = Migration(
+    "the tables get what they lack of this version, such as checkpoints for proofs", _to_version_12
 )
-FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_11,) * 6)
+FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_12,) * 7)
 """Add a migration with every change of `schema` or `views`."""
 
 
 def migrated_as(version: int) -> int:
     """Returns the version from which `FORMAT` migrates a database.
 
-    Every version goes to 11 in one transaction, so the release that wrote a database still opens it
+    Every version goes to 12 in one transaction, so the release that wrote a database still opens it
     after a failed migration.
     """
     return max(version, _PREVIOUS)

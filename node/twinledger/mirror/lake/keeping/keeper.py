@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.lake.copies import LINK_FILE, Purge, erasure_mark
 from twinledger.mirror.lake.keeping import compaction, erasing, recovery
 from twinledger.mirror.lake.keeping.intake import Intake
 from twinledger.mirror.lake.keeping.sealing import QUIET_US, Sealing
@@ -25,6 +26,7 @@ from twinledger.mirror.lake.report import LakeReport, read_report
 _TURN_SECONDS: Final = 0.3
 """How long other work may keep new segments waiting."""
 _REVISIT_US: Final = 60 * SECOND_US
+_MARKS_MAX: Final = 10_000
 _GARBAGE_FILES: Final = 64
 _READERS_WAIT_MS: Final = 500
 _REPORT_REST_FACTOR: Final = 100
@@ -60,7 +62,9 @@ class Keeper:
         self._survey, self._intake, self._sealing = Survey(work), Intake(work), Sealing(work)
         self._due_us: dict[DayId, int] = {}
         self._changed_us: dict[DayId, int] = {}
-        self._confirmed: tuple[int, ...] = ()
+        self._confirmed: tuple[object, ...] = ()
+        self._marks: dict[str, int] = {}
+        self._purged_height = 0
 
     def close(self) -> None:
         """Releases the lake."""
@@ -132,7 +136,7 @@ class Keeper:
         """Erases, and tells the node: after each change of a collection, and once a minute."""
         work, height = self.work, self._survey.height
         revisions = sum(each.revision for each in work.collections.values())
-        occasion = revisions, work.now_us // _REVISIT_US
+        occasion = revisions, work.now_us // _REVISIT_US, Purge.load(work.store.folder)
         if occasion == self._confirmed or not work.may_try("erase"):
             return
         with work.attempt("erase"):
@@ -142,12 +146,24 @@ class Keeper:
                 if not work.store.sweep(is_idle=True, wait_ms=_READERS_WAIT_MS):
                     return
                 done_us = work.expiry_us
-                time_us = work.finish(work.start(NodeCalls.confirm, height, done_us))
+                time_us = work.finish(work.start(NodeCalls.confirm, *self._erased(height, done_us)))
                 # Queries call a day expired by the mirror's own time, so none may go before that.
                 work.expiry_us = max(done_us, min(time_us, work.now_us))
                 if work.expiry_us // DAY_US == done_us // DAY_US:
                     break
             self._confirmed = occasion
+
+    def _erased(self, height: int, time_us: int) -> tuple[int, int]:
+        """Returns how far the Iceberg tables, if there are any, have followed the own files."""
+        folder = self.work.store.folder
+        if not (folder.parent / LINK_FILE).exists():
+            return height, time_us
+        purge = Purge.load(folder)
+        self._marks[erasure_mark(self._manifest)] = height
+        self._purged_height = self._marks.get(purge.mark, self._purged_height)
+        if len(self._marks) > _MARKS_MAX:
+            del self._marks[next(iter(self._marks))]
+        return self._purged_height, min(time_us, purge.time_us)
 
     def _attend_days(self) -> bool:
         work, end_s = self.work, time.monotonic() + _TURN_SECONDS

@@ -74,7 +74,7 @@ class Store:
 
     def write(self, kind: Kind, at: DayId, tables: Iterable[pa.Table]) -> list[File]:
         """Writes ordered rows as a run of files, which count once they are given to `replace`."""
-        groups, files = _row_groups(tables), list[File]()
+        groups, files = row_groups(tables), list[File]()
         for first in groups:
             file = self._write(kind, at, chain([first], islice(groups, FILE_GROUPS - 1)))
             files.append(file._replace(run=files[0].id if files else file.id, part=len(files)))
@@ -82,7 +82,7 @@ class Store:
 
     def rewrite(self, file: File, tables: Iterable[pa.Table]) -> list[File]:
         """Writes the file that takes another's place in its run; none if there is no row."""
-        groups = _row_groups(tables)
+        groups = row_groups(tables)
         if (first := next(groups, None)) is None:
             return []
         new = self._write(Kind(file.kind), file.at, chain([first], groups))
@@ -243,7 +243,8 @@ def _id_of(path: Path) -> int:
     return int(path.stem.rpartition("-")[2])
 
 
-def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+def row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+    """Yields the same rows in tables of the size of a row group."""
     waiting, rows, size = [], 0, 0
     for table in filter(len, tables):
         row_bytes, rest = table.nbytes // len(table), table

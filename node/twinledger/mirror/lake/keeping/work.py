@@ -49,7 +49,7 @@ class Failure(NamedTuple):
     retry_us: int
 
 
-class _QuickState:
+class QuickState:
     """Reads past SQLAlchemy, because a first segment needs a record for each of its series."""
 
     def __init__(self, connection: Connection) -> None:
@@ -57,6 +57,7 @@ class _QuickState:
         self._records: dict[bytes, bytes | None] = {}
 
     def get(self, key: bytes) -> bytes | None:
+        """Returns a record, or None."""
         if key not in self._records:
             if len(self._records) >= _RECORDS_CACHED:
                 self._records.clear()
@@ -125,7 +126,7 @@ class Work:
     def state(self) -> Iterator[StateView]:
         """Yields the newest state, as `reading` does."""
         with self.reading() as connection:
-            yield _QuickState(connection)
+            yield QuickState(connection)
 
     def start(
         self,

@@ -1,0 +1,202 @@
+"""Compares the Iceberg tables with a mirror's blocks and its own private files.
+
+Ranges of heights can be checked apart, on any machine that reaches the database and the store.
+"""
+
+import secrets
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from hashlib import blake2b
+from pathlib import Path
+from typing import Final
+
+import pyarrow as pa
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.database import lake_index
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.findings import Finding
+from twinledger.mirror.database.lake_index import (
+    FILES,
+    PRIVATE,
+    PUBLIC,
+    PUBLIC_CORRECTIONS,
+    PUBLIC_SAMPLES,
+    TABLES,
+    Commit,
+    LakeFile,
+    LakeState,
+)
+from twinledger.mirror.iceberg import files, ownership, public_rows
+from twinledger.mirror.iceberg.metadata import Table
+from twinledger.mirror.iceberg.private_rows import Names, private_rows
+from twinledger.mirror.iceberg.stores import open_store
+from twinledger.mirror.lake.copies import LakeLink
+from twinledger.mirror.lake.keeping.rows import pc
+
+ALL_HEIGHTS: Final = range(INT_MAX)
+_ROWS_AT_ONCE: Final = 8_192
+
+
+@dataclass(slots=True)
+class TablesCheck:
+    """The result of a check.
+
+    Attributes:
+        files: Those that have their digests.
+        compared_rows: Those that were also derived again.
+        uncompared_rows: Private ones whose source is out of reach, or has changed since.
+    """
+
+    public_height: int
+    private_height: int
+    files: int = 0
+    compared_rows: int = 0
+    uncompared_rows: int = 0
+    findings: list[Finding] = field(default_factory=list)
+
+
+def check_tables(
+    database: Database, mirror_folder: Path, heights: range = ALL_HEIGHTS
+) -> tuple[TablesCheck, Commit]:
+    """Returns the result and its repair. The mirror may run meanwhile.
+
+    Raises:
+        LedgerError: LAKE_UNAVAILABLE; or MIRROR_NOT_READY if a commit has overtaken the check.
+    """
+    with database.reading(None, any_version=True) as connection:
+        if (state := lake_index.read_state(connection)) is None:
+            raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+        listed, catalog = lake_index.read_files(connection), lake_index.read_catalog(connection)
+    check = _Check(database, state)
+    ownership.require_present(check.store)
+    for name in TABLES:
+        own = [each.name for each in listed if each.table_name == name]
+        if own or name in catalog:
+            check.metadata(name, catalog.get(name, name), own)
+    runs: dict[str, list[LakeFile]] = {}
+    for file in (each for each in listed if each.table_name in PRIVATE):
+        runs.setdefault(file.run, []).append(file)
+    link = LakeLink.load(mirror_folder)
+    for run in (each for each in runs.values() if each[0].first_height in heights):
+        check.private(run, mirror_folder, link)
+    check.public([each for each in listed if each.table_name in PUBLIC], heights)
+    damaged = [each._replace(damaged=True) for each in check.damaged]
+    return check.result, Commit(state, check.after, damaged, (), dict.fromkeys(check.rewritten))
+
+
+class _Check:
+    def __init__(self, database: Database, state: LakeState) -> None:
+        self.result = TablesCheck(state.public_height, state.private_height)
+        self.store, self.after = open_store(state.location), state
+        self.damaged: set[LakeFile] = set()
+        self.rewritten: set[str] = set()
+        self._database, self._state = database, state
+        self._names: Names = {}
+        self._key, self._sums = secrets.token_bytes(16), Counter[tuple[str, int]]()
+
+    def metadata(self, name: str, address: str, expected: list[str]) -> None:
+        """Follows the catalogue and the hint, as other engines do."""
+        table, problem = Table(self.store, name, self._state.lake_id), None
+        try:
+            table.load(address)
+            if sorted(table.data_files()) != sorted(expected):
+                problem = "it lists other files than the mirror's index"
+            elif not table.has_hint():
+                problem = "version-hint.text names other metadata than the catalogue"
+        except LedgerError as error:
+            if error.code is not Code.LAKE_DAMAGED:
+                raise
+            problem = error.detail
+        if problem:
+            with self._database.reading() as connection:
+                newer = lake_index.read_catalog(connection).get(name, name)
+                listed = lake_index.read_files(connection, FILES.table_name == name)
+            if newer != address and name not in self.rewritten:  # a commit has come between
+                self.rewritten.add(name)
+                self.metadata(name, newer, [each.name for each in listed])
+            else:
+                self.rewritten.add(name)
+                self.result.findings.append(Finding(name, "metadata", problem))
+
+    def private(self, run: list[LakeFile], mirror_folder: Path, link: LakeLink | None) -> None:
+        """Compares a run with the file that it was made of."""
+        stored, count = list(map(self._fetched, run)), sum(each.row_count for each in run)
+        if self.damaged.intersection(run):
+            return
+        if link:
+            with private_rows(self._database, mirror_folder, self._names) as rows:
+                if source := rows.sources(run[0].day, {}, link.secret).get(run[0].run):
+                    if not _are_equal((it for each in stored for it in each), rows.rows(source)):
+                        self._note(run[0], "differs from the mirror's own samples")
+                    self.result.compared_rows += count
+                    return
+        self.result.uncompared_rows += count
+
+    def public(self, listed: list[LakeFile], heights: range) -> None:
+        """Compares each day's rows of some heights with the blocks, by a keyed sum."""
+        height, column = self._state.public_height, pc.field("height")
+        for file in listed:
+            if file.first_height < heights.stop and file.last_height >= heights.start:
+                for group in self._fetched(file):
+                    rows = group.filter((column >= heights.start) & (column < heights.stop))
+                    self._add(file.table_name, rows, 1)
+                    self.result.compared_rows += len(rows)
+        left = range(heights.start, min(heights.stop, height + 1))
+        with self._database.reading(None) as connection:
+            for rows in public_rows.corrections(connection, left, None):
+                self._add(PUBLIC_CORRECTIONS, rows, -1)
+        while left:
+            with self._database.reading(None) as connection:
+                rows, left = public_rows.recorded(connection, left)
+                self._add(PUBLIC_SAMPLES, public_rows.at_height(connection, rows, height), -1)
+        differing = {key for key, difference in self._sums.items() if difference}
+        for name, day in sorted(differing - {each[:2] for each in self.damaged}):
+            text = str(date(1970, 1, 1) + timedelta(day))
+            self.result.findings.append(Finding(name, text, "differs from the stored blocks"))
+            # The index itself is wrong, so nothing says which blocks the day needs.
+            self.after = self.after._replace(public_height=0)
+            self.damaged.update(listed)
+
+    def _add(self, name: str, rows: pa.Table, sign: int) -> None:
+        for batch in rows.to_batches(_ROWS_AT_ONCE):
+            for row in zip(*batch.to_pydict().values(), strict=True):
+                digest = blake2b(repr(row).encode(), digest_size=16, key=self._key).digest()
+                self._sums[name, row[1] // DAY_US] += sign * int.from_bytes(digest)
+
+    def _fetched(self, file: LakeFile) -> Iterable[pa.Table]:
+        try:
+            groups = files.read_whole(self.store, file)
+        except files.FileDamagedError as error:
+            with self._database.reading() as connection:
+                same = FILES.table_name == file.table_name, FILES.day == file.day
+                if not lake_index.read_files(connection, *same, FILES.digest == file.digest):
+                    detail = "a file was replaced during the check; check fewer heights at once"
+                    raise LedgerError(Code.MIRROR_NOT_READY, detail) from None
+            self._note(file, error.problem)
+            return ()
+        if file.damaged:
+            self._note(file, "waits to be written again")
+        self.result.files += 1
+        return groups
+
+    def _note(self, file: LakeFile, problem: str) -> None:
+        self.damaged.add(file)
+        self.result.findings.append(Finding(file.table_name, file.name.partition("/")[2], problem))
+
+
+def _are_equal(one: Iterator[pa.Table], other: Iterator[pa.Table]) -> bool:
+    """Returns whether two sequences have the same rows, however these are divided."""
+    one, other = filter(len, one), filter(len, other)
+    left, right = next(one, None), next(other, None)
+    while left is not None and right is not None:
+        count = min(len(left), len(right))
+        if not left[:count].equals(right[:count]):
+            return False
+        left = left[count:] if count < len(left) else next(one, None)
+        right = right[count:] if count < len(right) else next(other, None)
+    return left is None and right is None

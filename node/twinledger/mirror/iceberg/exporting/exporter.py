@@ -1,0 +1,133 @@
+"""The order of the jobs, their failures, and the deletion of files that no snapshot needs."""
+
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from twinledger.files import platform
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.names import MemberName
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.lake_index import PRIVATE, PUBLIC, Commit, LakeState, read_state
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.iceberg import ownership
+from twinledger.mirror.iceberg.exporting.draft import KEEP_US, Draft, Site
+from twinledger.mirror.iceberg.exporting.private import PrivateExport
+from twinledger.mirror.iceberg.exporting.public import export_public
+from twinledger.mirror.iceberg.files import FileDamagedError
+from twinledger.mirror.iceberg.metadata import Table
+from twinledger.mirror.iceberg.stores import open_store
+from twinledger.mirror.lake.keeping.work import without_values
+from twinledger.mirror.lake.manifest import lake_errors
+
+_SURVEY_US: Final = 600 * SECOND_US
+
+_logger = logging.getLogger(__name__)
+
+
+class Exporter:
+    """Keeps the Iceberg tables up with a mirror. Call `step` until it has nothing to do.
+
+    Attributes:
+        errors: Those of the last step. A failure of one job does not stop the others.
+    """
+
+    def __init__(
+        self,
+        database: Database,
+        folder: Path,
+        location: str,
+        member: MemberName,
+        commit: Callable[[Commit], None],
+        clock_us: Callable[[], int] = platform.now_us,
+    ) -> None:
+        self.errors: list[LedgerError] = []
+        self._site = Site(database, folder, open_store(location), self._commit, clock_us)
+        self._location, self._member, self._send = location, member, commit
+        self._state: LakeState | None = None
+        self._private: PrivateExport | None = None
+        self._unused_since_us: dict[str, dict[str, int]] = {}
+        self._survey_us = 0
+
+    def is_urgent(self) -> bool:
+        """Returns whether the next step should not wait for its usual time."""
+        with self._attempt():
+            return not self.errors and self._private is not None and self._private.is_urgent()
+        return False
+
+    def step(self) -> bool:
+        """Does some work, and returns whether more is ready at once."""
+        site, is_busy = self._site, False
+        surveys = bool(self.errors) or abs(site.clock_us() - self._survey_us) >= _SURVEY_US
+        self.errors = []
+        with self._attempt():
+            private = self._claim(surveys=surveys)
+            for names, export in ((PRIVATE, private.export), (PUBLIC, export_public)):
+                with self._attempt():
+                    draft = Draft(site, names)
+                    if draft.state != self._state:  # blocks were cut off just now
+                        return True
+                    if surveys:
+                        with self._attempt():
+                            self._survey(draft)
+                    try:
+                        is_busy |= export(draft)
+                    except FileDamagedError as error:
+                        draft.condemn([error.file])
+                        raise
+        return is_busy
+
+    @contextmanager
+    def _attempt(self) -> Iterator[None]:
+        try:
+            with lake_errors(self._site.folder):
+                yield
+        except Exception as raised:  # noqa: BLE001 - a store's answers can provoke any
+            self.errors.append(without_values(raised))
+
+    def _commit(self, commit: Commit) -> None:
+        self._send(commit)
+        self._state = commit.after
+
+    def _claim(self, *, surveys: bool) -> PrivateExport:
+        site, location = self._site, self._location
+        with site.reading() as connection:
+            state, is_whole = read_state(connection), not read_position(connection).history_from
+        if state and state.location != location:
+            raise ownership.located_elsewhere(state.location)
+        link, lake_id = ownership.claim(
+            site.store,
+            location,
+            site.folder,
+            state.lake_id if state else None,
+            has_history=is_whole,
+        )
+        if self._private is None or state != self._state:
+            self._private, self._state = PrivateExport(site, self._member, link.secret), state
+        after = state or LakeState(lake_id, location)
+        if surveys:
+            after = after._replace(keeps_versions=site.store.keeps_versions())
+        if after != state:
+            self._commit(Commit(state, after))
+        return self._private
+
+    def _survey(self, draft: Draft) -> None:
+        """Compares the store's listing with the index: notices losses, and deletes garbage."""
+        store, uncommitted = self._site.store, self._site.uncommitted
+        self._survey_us = now_us = self._site.clock_us()
+        for name, table in draft.tables.items():
+            sizes, files = store.sizes(name), [it for it in draft.files if it.table_name == name]
+            if lost := [it for it in files if sizes.get(it.name) != it.size and not it.damaged]:
+                _logger.warning("%s is lost or altered, so it is written again", lost[0].name)
+                draft.condemn(lost)
+            if table.own_files - sizes.keys():
+                draft.tables[name] = Table(store, name, draft.state.lake_id)
+            unused = sizes.keys() - table.own_files - {each.name for each in files}
+            known = self._unused_since_us.get(name, {})
+            since_us = self._unused_since_us[name] = {it: known.get(it, now_us) for it in unused}
+            if due := {it for it in unused if it in uncommitted or now_us - since_us[it] > KEEP_US}:
+                store.delete(name, due.__contains__)
+            uncommitted -= {each for each in uncommitted if each.startswith(name)}

@@ -1,0 +1,146 @@
+"""Keeps the public tables up with the blocks: rebuilds damaged days, appends, and merges."""
+
+import time
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator
+from itertools import chain, pairwise
+from typing import Any, Final
+
+import pyarrow as pa
+
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.database.lake_index import PUBLIC_CORRECTIONS, PUBLIC_SAMPLES, LakeFile
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.iceberg import files, public_rows
+from twinledger.mirror.iceberg.exporting.draft import TURN_SECONDS, Draft
+from twinledger.mirror.lake.keeping.rows import in_order, merged, pc
+
+_BATCH_BYTES: Final = 48 << 20
+_FACTOR: Final = 8
+_SMALL_ROWS: Final = 1 << 12
+_LARGE_ROWS: Final = 1 << 20
+_MERGE_ROWS: Final = 1 << 14
+
+
+def export_public(draft: Draft) -> bool:
+    """Commits one turn's work, and returns whether more is ready."""
+    _rebuild(draft)
+    first, end_s = draft.state.public_height + 1, time.monotonic() + TURN_SECONDS
+    left = range(first, draft.newest + 1)
+    samples, left = _batch(draft, left, end_s)
+    height, slots = left.start - 1, defaultdict[int, list[int]](list)
+    with draft.site.reading() as connection:
+        history_from = read_position(connection).history_from
+        for day, slot in sorted(public_rows.corrected_slots(connection, range(first, height + 1))):
+            slots[day].append(slot)
+    for day, some in slots.items():
+        _correct(draft, day, some, height)
+    _append(draft, samples, height)
+    draft.commit(height, notes := {"history-from": history_from})
+    end_s, is_late = time.monotonic() + TURN_SECONDS, False
+    for day in list(draft.days):
+        while not is_late and (runs := _runs_to_merge(draft, day)):
+            _merge(draft, day, runs)
+            is_late = time.monotonic() > end_s
+    draft.commit(height, notes)
+    return bool(left) or is_late
+
+
+def _batch(draft: Draft, heights: range, end_s: float) -> tuple[pa.Table, range]:
+    """Returns the samples of as many blocks as fit, and the heights left."""
+    tables = [files.SAMPLES.empty_table()]
+    while heights:
+        with draft.site.reading() as connection:
+            table, heights = public_rows.recorded(connection, heights)
+        tables.append(table)
+        if sum(each.nbytes for each in tables) > _BATCH_BYTES or time.monotonic() > end_s:
+            break
+    return pa.concat_tables(tables), heights
+
+
+def _append(
+    draft: Draft, recorded: pa.Table, height: int, only: Container[int] | None = None
+) -> None:
+    (samples,) = _at_height(draft, [recorded], height)
+    days = pc.divide(samples["time_us"], DAY_US).combine_chunks()
+    order, samples = pc.sort_indices(days), samples.combine_chunks()
+    runs = pc.run_end_encode(days.take(order))
+    spans = pairwise([0, *runs.run_ends.to_pylist()])
+    for day, (start, end) in zip(runs.values.to_pylist(), spans, strict=True):
+        if only is None or day in only:
+            rows = in_order([samples.take(order[start:end])])
+            draft.days[day] += draft.upload(files.encode(PUBLIC_SAMPLES, day, [rows]))
+
+
+def _at_height(draft: Draft, tables: Iterable[pa.Table], height: int) -> Iterator[pa.Table]:
+    for table in tables:
+        with draft.site.reading() as connection:
+            result = public_rows.at_height(connection, table, height)
+        yield result
+
+
+def _correct(draft: Draft, day: int, slots: list[int], height: int) -> None:
+    """Writes a day's corrections again, and its files that may have some ascending slots."""
+    for file in _of_day(draft, day, PUBLIC_SAMPLES):
+        if bisect_left(slots, file.first_slot) < bisect_left(slots, file.last_slot + 1):
+            rows = _at_height(draft, files.read_whole(draft.site.store, file), height)
+            new = draft.upload(files.encode(PUBLIC_SAMPLES, day, rows, file.run, divides=False))
+            draft.replace(day, [file], [each._replace(position=file.position) for each in new])
+    with draft.site.reading() as connection:
+        changes = public_rows.corrections(connection, range(height + 1), day)
+        encoded = list(files.encode(PUBLIC_CORRECTIONS, day, changes))
+    draft.replace(day, _of_day(draft, day, PUBLIC_CORRECTIONS), draft.upload(encoded))
+
+
+def _rebuild(draft: Draft) -> None:
+    """Derives each day with a damaged file from its blocks again."""
+    days, height = {file.day for file in draft.files if file.damaged}, draft.state.public_height
+    spans = []
+    for day in days:
+        for file in draft.days.pop(day):
+            # A cut may have undone the withdrawal of a sample that no file has any more.
+            is_undone = file.table_name == PUBLIC_CORRECTIONS and file.last_height > height
+            spans.append((0 if is_undone else file.first_height, min(file.last_height, height)))
+        _correct(draft, day, [], height)
+    left = range(0)
+    for first, last in sorted(spans):
+        left = range(max(first, left.stop), max(last + 1, left.stop))
+        while left:
+            samples, left = _batch(draft, left, time.monotonic() + TURN_SECONDS)
+            _append(draft, samples, height, days)
+
+
+def _runs_to_merge(draft: Draft, day: int) -> list[list[LakeFile]]:
+    """Returns eight runs of about one size, or the smallest of a day that has been quiet."""
+    samples, by_name = _of_day(draft, day, PUBLIC_SAMPLES), defaultdict[str, list[LakeFile]](list)
+    for file in sorted(samples, key=lambda each: each.position):
+        by_name[file.run].append(file)
+    runs, tiers = sorted(by_name.values(), key=_rows), defaultdict[int, list[Any]](list)
+    for run in runs:
+        tiers[tier := len(f"{max(_rows(run), _SMALL_ROWS):o}")].append(run)
+        if len(tiers[tier]) == _FACTOR:
+            return tiers[tier]
+    quiet_ms = (draft.site.clock_us() - HOUR_US) // 1_000
+    if not runs or any(each.revision > quiet_ms for each in samples):
+        return []
+    if _rows(runs[-1]) > max(_FACTOR * sum(map(_rows, runs[:-1])), _LARGE_ROWS):
+        runs.pop()
+    return runs[:_FACTOR] if len(runs) > 1 else []
+
+
+def _merge(draft: Draft, day: int, runs: list[list[LakeFile]]) -> None:
+    def rows(run: list[LakeFile]) -> Iterator[pa.Table]:
+        for group in chain.from_iterable(files.read_groups(draft.site.store, it) for it in run):
+            yield from (group[at : at + _MERGE_ROWS] for at in range(0, len(group), _MERGE_ROWS))
+
+    new = draft.upload(files.encode(PUBLIC_SAMPLES, day, merged(map(rows, runs))))
+    draft.replace(day, chain.from_iterable(runs), new)
+
+
+def _of_day(draft: Draft, day: int, table_name: str) -> list[LakeFile]:
+    return [each for each in draft.days[day] if each.table_name == table_name]
+
+
+def _rows(run: list[LakeFile]) -> int:
+    return sum(each.row_count for each in run)

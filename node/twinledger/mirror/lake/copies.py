@@ -1,0 +1,67 @@
+"""The two files by which a lake's writer knows of Iceberg tables, and how far they are erased."""
+
+import json
+from hashlib import sha256
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from twinledger.files import durable
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.lake.manifest import Manifest
+
+LINK_FILE: Final = "iceberg.json"
+_PURGE_FILE: Final = "purged.json"
+
+
+class LakeLink(NamedTuple):
+    """Where a mirror keeps Iceberg tables. The file exists before any sample goes there."""
+
+    location: str
+    secret: str
+
+    def save(self, mirror_folder: Path) -> None:
+        """Stores it in the mirror's folder."""
+        with errors_naming(path := mirror_folder / LINK_FILE):
+            durable.replace(path, json.dumps(self._asdict()).encode(), private=True)
+
+    @classmethod
+    def load(cls, mirror_folder: Path) -> "LakeLink | None":
+        """Returns it, if there is one. Raises CONFIG_INVALID."""
+        with errors_naming(path := mirror_folder / LINK_FILE):
+            try:
+                fields = json.loads(path.read_bytes())
+                return cls(str(fields["location"]), str(fields["secret"]))
+            except (FileNotFoundError, NotADirectoryError):
+                return None
+            except (ValueError, TypeError, KeyError):
+                remedy = "Delete it, and start the mirror with the --lake that it had."
+                detail = f"{path} is damaged"
+                raise LedgerError(Code.CONFIG_INVALID, detail, next_step=remedy) from None
+
+
+class Purge(NamedTuple):
+    """The tables have nothing of the slots of an `erasure_mark`, nor what expires by a time."""
+
+    mark: str = ""
+    time_us: int = 0
+
+    def save(self, folder: Path) -> None:
+        """Stores it in the lake's folder, so that it is deleted and restored with the manifest."""
+        if folder.exists() and self != self.load(folder):
+            durable.replace(folder / _PURGE_FILE, json.dumps(self).encode())
+
+    @classmethod
+    def load(cls, folder: Path) -> "Purge":
+        """Returns the last one, or one of nothing."""
+        try:
+            mark, time_us = json.loads((folder / _PURGE_FILE).read_bytes())
+            return cls(str(mark), int(time_us))
+        except (FileNotFoundError, ValueError, TypeError):
+            return cls()
+
+
+def erasure_mark(manifest: Manifest) -> str:
+    """Returns a digest of the slots that are erased from a lake's files."""
+    query = "SELECT group_concat(slot) FROM (SELECT slot FROM hidden WHERE is_gone ORDER BY slot)"
+    return sha256(f"{manifest.value(query)}".encode()).hexdigest()
