@@ -580,6 +580,10 @@ const (
 	ErrMirrorDamaged Code = "MIRROR_DAMAGED"
 	// ErrArchiveAtRisk: Nothing was repaired, since that would delete history which the node no longer has.
 	ErrArchiveAtRisk Code = "ARCHIVE_AT_RISK"
+	// ErrLakeUnavailable: The mirror cannot use the folder or the bucket of its lake.
+	ErrLakeUnavailable Code = "LAKE_UNAVAILABLE"
+	// ErrLakeDamaged: The lake is not as the mirror wrote it.
+	ErrLakeDamaged Code = "LAKE_DAMAGED"
 	// ErrBadFilter: The filter is not understood.
 	ErrBadFilter Code = "BAD_FILTER"
 	// ErrBadCursor: The cursor does not continue this list.
@@ -1058,6 +1062,8 @@ var catalogue = []catalogueEntry{
 	{ErrMirrorNotAHolder, "You may read the private value or file, but this mirror's member does not hold it", "Use a mirror or a node of your own member.", false},
 	{ErrMirrorDamaged, "The mirror's database differs from the ledger that the members signed", "Stop the mirror, run this check again with --repair, and start the mirror. If nobody has changed the database, distrust the node (docs/operations/mirror.md).", false},
 	{ErrArchiveAtRisk, "Nothing was repaired, since that would delete history which the node no longer has", "Restore the database from a backup. Or keep it as it is, and start the mirror on an empty one.", false},
+	{ErrLakeUnavailable, "The mirror cannot use the folder or the bucket of its lake", "If the store is down or full, mend that: the mirror continues by itself. If its address or keys are wrong, correct them and restart the mirror.", true},
+	{ErrLakeDamaged, "The lake is not as the mirror wrote it", "Stop the mirror, check it with --repair, and start it: it writes those files again. Find out who else can write to the store.", false},
 	{ErrBadFilter, "The filter is not understood", "Correct what the message names. A test of a value is written like pressure.gt=5.", false},
 	{ErrBadCursor, "The cursor does not continue this list", "Pass on the previous page's cursor unchanged, with the same question, or begin again.", false},
 	{ErrBadPrediction, "The prediction is not well-formed", "Correct what the message names; docs/predictions.md describes the form.", false},

@@ -211,7 +211,7 @@ class Table:
             self._manifests.append(known[prefix])
 
     def _entry(self, status: ManifestEntryStatus, file: LakeFile, revision: int) -> ManifestEntry:
-        fields = [self._schema.find_field(name) for name in ("slot", "time", "height", "twin")]
+        fields: list[Any] = [*map(self._schema.find_field, ("slot", "time", "height", "twin"))]
 
         def bounds(*values: Any) -> dict[int, bytes]:
             pairs = zip(fields, values, strict=True)

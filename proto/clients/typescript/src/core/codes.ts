@@ -289,6 +289,8 @@ export type Code =
   | "MIRROR_NOT_A_HOLDER"
   | "MIRROR_DAMAGED"
   | "ARCHIVE_AT_RISK"
+  | "LAKE_UNAVAILABLE"
+  | "LAKE_DAMAGED"
   | "BAD_FILTER"
   | "BAD_CURSOR"
   | "BAD_PREDICTION"
@@ -678,6 +680,8 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   MIRROR_NOT_A_HOLDER: {"sentence": "You may read the private value or file, but this mirror's member does not hold it", "nextStep": "Use a mirror or a node of your own member."},
   MIRROR_DAMAGED: {"sentence": "The mirror's database differs from the ledger that the members signed", "nextStep": "Stop the mirror, run this check again with --repair, and start the mirror. If nobody has changed the database, distrust the node (docs/operations/mirror.md)."},
   ARCHIVE_AT_RISK: {"sentence": "Nothing was repaired, since that would delete history which the node no longer has", "nextStep": "Restore the database from a backup. Or keep it as it is, and start the mirror on an empty one."},
+  LAKE_UNAVAILABLE: {"sentence": "The mirror cannot use the folder or the bucket of its lake", "nextStep": "If the store is down or full, mend that: the mirror continues by itself. If its address or keys are wrong, correct them and restart the mirror.", "waitingHelps": true},
+  LAKE_DAMAGED: {"sentence": "The lake is not as the mirror wrote it", "nextStep": "Stop the mirror, check it with --repair, and start it: it writes those files again. Find out who else can write to the store."},
   BAD_FILTER: {"sentence": "The filter is not understood", "nextStep": "Correct what the message names. A test of a value is written like pressure.gt=5."},
   BAD_CURSOR: {"sentence": "The cursor does not continue this list", "nextStep": "Pass on the previous page's cursor unchanged, with the same question, or begin again."},
   BAD_PREDICTION: {"sentence": "The prediction is not well-formed", "nextStep": "Correct what the message names; docs/predictions.md describes the form."},
