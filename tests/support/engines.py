@@ -230,6 +230,14 @@ class S3(Server):
         self.client.create_bucket(Bucket=name)
         return f"s3://{name}"
 
+    def set_full(self, bucket: str, is_full: bool) -> None:
+        """Makes a bucket refuse writes, as an exceeded quota does, or take them again."""
+        master = f"-master={HOST}:{self._ports['master.port']}.{self._ports['master.port.grpc']}"
+        change = "-readOnly" if is_full else "-delete"
+        line = f"fs.configure -locationPrefix=/buckets/{bucket}/ {change} -apply\n"
+        command = [self._command[0], "shell", master]
+        subprocess.run(command, input=line.encode(), check=True, capture_output=True)
+
     def _configure(self) -> list[str]:
         """Writes the server's files, and returns its options."""
         keys = {"accessKey": self.access_key, "secretKey": self.secret_key}

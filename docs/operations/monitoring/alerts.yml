@@ -61,6 +61,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Work on private samples fails, or a seal is disputed. See `twinledger mirror status`.
+      - alert: TwinledgerLakeDelayed
+        expr: twinledger_mirror_iceberg_problem == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The Iceberg tables are delayed, and so are erasures. See `twinledger mirror status`.
       - alert: TwinledgerWebhookWaits
         expr: twinledger_mirror_webhook_problem == 1 or twinledger_mirror_webhooks_file_problem == 1
         for: 15m

@@ -75,6 +75,9 @@ def downgrade(url: str, version: int) -> None:
 
 
 def _undoing(version: int, is_sqlite: bool) -> Iterator[str]:
+    yield from _without_additions(12)
+    if version == 11:
+        return
     yield from _without_additions(11)
     if version == 10:
         return

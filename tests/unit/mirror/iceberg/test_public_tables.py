@@ -23,6 +23,7 @@ from twinledger.mirror.iceberg.stores import Folder, open_store, parse_location
 from twinledger.mirror.lake.keeping import store
 from twinledger.twins.series.corrections import SampleChange
 
+pytestmark = pytest.mark.slow
 SAMPLES = "public_samples"
 
 
@@ -65,7 +66,6 @@ def test_a_commit_names_its_block_and_a_row_its_author_and_correction(lake):
     assert lake.rows(SAMPLES, "number", row_filter="twin = 'a' and number > 2") == [(3.5,)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(2, endurance(full=10, soak=200)))
 def test_any_history_gives_the_rows_of_a_plain_list(request, tmp_path, monkeypatch, seed):
     monkeypatch.setattr(store, "GROUP_ROWS", 3)
@@ -108,7 +108,6 @@ def test_small_files_are_merged_and_deleted_once_no_snapshot_needs_them(lake):
     assert_complete(lake)
 
 
-@pytest.mark.slow
 def test_a_failure_before_or_after_any_write_loses_and_doubles_nothing(lake, monkeypatch):
     def failing(write):
         def attempt(*arguments):

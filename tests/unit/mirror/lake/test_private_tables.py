@@ -13,6 +13,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.iceberg import private_rows
 from twinledger.twins.series.corrections import SampleChange
 
+pytestmark = pytest.mark.slow
 SAMPLES = "private_samples"
 
 
