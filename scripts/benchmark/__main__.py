@@ -24,6 +24,7 @@ COMMANDS: Final = {
     "plant": "plant.main",
     "import": "cluster.imports",
     "connectors": "cluster.connectors",
+    "kafka": "cluster.kafka",
     "steady": "cluster.steady",
     "memory": "cluster.memory",
     "content": "cluster.content",

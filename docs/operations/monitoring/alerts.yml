@@ -156,6 +156,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The TLS certificate of {{ $labels.node }} expires within two weeks. See docs/operations/rotate.md."
+      - alert: TwinledgerKafkaProblem
+        expr: twinledger_kafka_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Kafka connector reports {{ $labels.code }}. See docs/connectors/kafka.md."
       - alert: TwinledgerBackupOld
         expr: time() - twinledger_node_backup_timestamp_seconds > 2 * 86400
         for: 30m

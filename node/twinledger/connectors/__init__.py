@@ -7,7 +7,8 @@ Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``
 ``delivery`` (from the file to the ledger), ``backlog`` (which rows a round takes), ``turns`` (what
 is sent first), ``screening`` (what is not sent), ``history`` (what became of a stored transaction)
 and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` is a
-connector that stands on them.
+connector that stands on them. ``kafka/`` needs no outbox, and shares ``courier`` (how rows are
+sent) and ``mapping/`` (how payloads are read).
 """
 
 from twinledger.connectors.outbox import Outbox

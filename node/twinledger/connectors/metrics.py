@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager
+from functools import partial
 from http import HTTPStatus
 from typing import Final
 
@@ -13,6 +14,7 @@ from prometheus_client.registry import Collector
 
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors.outbox import Outbox
+from twinledger.connectors.problems import Problem
 from twinledger.metrics.plain_http import Answer, listening_socket, serve
 
 _PREFIX: Final = "twinledger_outbox_"
@@ -31,26 +33,35 @@ _COUNTERS: Final = {
 
 
 class _Metrics(Collector):
-    def __init__(self, outbox: Outbox, further: Callable[[], Iterable[Metric]]) -> None:
-        self._outbox, self._further = outbox, further
+    def __init__(self, sources: Iterable[Callable[[], Iterable[Metric]]]) -> None:
+        self._sources = sources
 
     def collect(self) -> Iterator[Metric]:
-        status = self._outbox.status()
-        for family, texts in ((GaugeMetricFamily, _GAUGES), (CounterMetricFamily, _COUNTERS)):
-            for name, text in texts.items():
-                yield family(_PREFIX + name, text, getattr(status, name))
-        problems = GaugeMetricFamily(f"{_PREFIX}problems", "Open problems.", labels=["code"])
-        for code, count in Counter(each.code for each in status.problems).items():
-            problems.add_metric([str(code)], count)
-        yield problems
-        yield from self._further()
+        for source in self._sources:
+            yield from source()
+
+
+def _of_outbox(outbox: Outbox) -> Iterator[Metric]:
+    status = outbox.status()
+    for family, texts in ((GaugeMetricFamily, _GAUGES), (CounterMetricFamily, _COUNTERS)):
+        for name, text in texts.items():
+            yield family(_PREFIX + name, text, getattr(status, name))
+    yield problems_metric(_PREFIX, status.problems)
+
+
+def problems_metric(prefix: str, problems: Iterable[Problem]) -> Metric:
+    """Counts open problems by their code."""
+    metric = GaugeMetricFamily(f"{prefix}problems", "Open problems.", labels=["code"])
+    for code, count in Counter(each.code for each in problems).items():
+        metric.add_metric([str(code)], count)
+    return metric
 
 
 @asynccontextmanager
 async def serving_metrics(
     host: str,
     port: int,
-    outbox: Outbox,
+    outbox: Outbox | None,
     further: Callable[[], Iterable[Metric]],
     why_not_ready: Callable[[], str],
 ) -> AsyncIterator[None]:
@@ -61,7 +72,7 @@ async def serving_metrics(
     Raises:
         LedgerError: CONFIG_INVALID if it cannot listen there.
     """
-    metrics = _Metrics(outbox, further)
+    metrics = _Metrics([partial(_of_outbox, outbox), further] if outbox else [further])
 
     async def answer(path: str) -> Answer:
         if path == "/readyz":

@@ -24,7 +24,8 @@ from twinledger.client.internal.writing import (
     to_message,
     writer_of,
 )
-from twinledger.connectors.delivery import LEDGER, Delivery
+from twinledger.connectors.courier import LEDGER
+from twinledger.connectors.delivery import Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row, privacy_of
 from twinledger.connectors.store import Status, Store, request_retry

@@ -71,7 +71,11 @@ class PrivateRows:
 
     async def without_gone(self, rows: Sequence[Row], terms: KnownTerms) -> list[Row]:
         """Destroys those of some rows that are erased or have expired, and returns the others."""
-        gone, kept, erased = _gone(terms, {row[1:3] for row in rows}), list[Row](), list[Row]()
+        gone, kept, erased = (
+            gone_periods(terms, {row[1:3] for row in rows}),
+            list[Row](),
+            list[Row](),
+        )
         for row in rows:
             is_gone = gone and any(row.time_us in each for each in gone.get(row[1:3], ()))
             (erased if is_gone else kept).append(row)
@@ -96,7 +100,7 @@ class PrivateRows:
             await self._learn(await self._on_disk(store.rejected_series))
             if series := await self._on_disk(store.private_series):
                 await self._terms.refresh(by_twin(series))
-            gone = _gone(self._terms, series)
+            gone = gone_periods(self._terms, series)
             if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
                 await self._erase(new, marks())
             elif (gone or self._has_destroyed) and (telling := marks()):
@@ -130,7 +134,8 @@ class PrivateRows:
         self._problems.report(_ERASED, error, count)
 
 
-def _gone(terms: KnownTerms, series: Iterable[Series]) -> dict[Series, list[range]]:
+def gone_periods(terms: KnownTerms, series: Iterable[Series]) -> dict[Series, list[range]]:
+    """Returns the erased and expired periods of those series that have any."""
     of_series = {it: terms.twins[it[0]].series[it[1]] for it in series}
     periods = {each: each.gone(terms.time_us) for each in set(of_series.values())}
     return {key: periods[each] for key, each in of_series.items() if periods[each]}

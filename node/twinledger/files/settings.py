@@ -15,7 +15,8 @@ from twinledger.ledger.errors import Code, LedgerError
 NODE_PREFIX: Final = "TWINLEDGER_"
 MIRROR_PREFIX: Final = "TWINLEDGER_MIRROR_"
 MQTT_PREFIX: Final = "TWINLEDGER_MQTT_"
-PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, NODE_PREFIX)
+KAFKA_PREFIX: Final = "TWINLEDGER_KAFKA_"
+PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, KAFKA_PREFIX, NODE_PREFIX)
 """The first of these with which a variable begins says which program it is for."""
 _NONE: Final = MappingProxyType[str, str]({})
 

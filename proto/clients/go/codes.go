@@ -712,6 +712,14 @@ const (
 	ErrTimeAmbiguous Code = "TIME_AMBIGUOUS"
 	// ErrNumberAmbiguous: A payload looks like a code, and is read as a number.
 	ErrNumberAmbiguous Code = "NUMBER_AMBIGUOUS"
+	// ErrKafkaUnavailable: Kafka cannot be used now.
+	ErrKafkaUnavailable Code = "KAFKA_UNAVAILABLE"
+	// ErrKafkaRefused: Kafka and the connector do not accept each other.
+	ErrKafkaRefused Code = "KAFKA_REFUSED"
+	// ErrMessagesLost: There is a gap: Kafka deleted messages before they were recorded.
+	ErrMessagesLost Code = "MESSAGES_LOST"
+	// ErrPositionUnusable: The connector cannot tell which of Kafka's messages are recorded.
+	ErrPositionUnusable Code = "POSITION_UNUSABLE"
 	// ErrFileUnreadable: The file cannot be read.
 	ErrFileUnreadable Code = "FILE_UNREADABLE"
 	// ErrFileAmbiguous: The file can be read in more than one way.
@@ -1128,6 +1136,10 @@ var catalogue = []catalogueEntry{
 	{ErrTimeZoneMissing, "A time names no zone, and is recorded as UTC", "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC.", false},
 	{ErrTimeAmbiguous, "A local time falls into a change of the clocks, and may be recorded an hour off", "Have the device send UTC, or its offset with each time.", false},
 	{ErrNumberAmbiguous, "A payload looks like a code, and is read as a number", "Set the topic's text = true to keep it as it is written, or numeric = true if it is a number.", false},
+	{ErrKafkaUnavailable, "Kafka cannot be used now", "If this lasts, check the brokers, cluster.brokers, cluster.tls, and whether the brokers need a login. A running connector keeps trying.", true},
+	{ErrKafkaRefused, "Kafka and the connector do not accept each other", "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access rules for the topics and the group.", false},
+	{ErrMessagesLost, "There is a gap: Kafka deleted messages before they were recorded", "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left.", false},
+	{ErrPositionUnusable, "The connector cannot tell which of Kafka's messages are recorded", "Check ledger.positions and cluster.brokers. If they are right, name the next message to record with the connector's option --move TOPIC:PARTITION=OFFSET.", false},
 	{ErrFileUnreadable, "The file cannot be read", "Check that the file is complete and of the expected kind, or save it again. Nothing was recorded.", false},
 	{ErrFileAmbiguous, "The file can be read in more than one way", "Add the option that the message names. Nothing was recorded.", false},
 	{ErrFileTooLarge, "The file exceeds a limit", "Split the file, or remove the part that the message names. Nothing was recorded.", false},

@@ -4,7 +4,6 @@ Read in this order:
 
     topics        patterns with named parts, and templates that use them
     settings      the settings file
-    clocks        local times, and clocks that jump back
     payloads      from a message to readings, or to the answer to a command
     origins       tells new messages from those that subscribing has caused
     absences      reports an optional value that never comes

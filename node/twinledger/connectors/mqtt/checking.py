@@ -1,19 +1,16 @@
 """Tries the settings against the broker and the ledger, and records nothing."""
 
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Identity, Ledger, connect
-from twinledger.connectors.fitting import model_unit
+from twinledger.connectors.mapping.remarks import destination_remark, privacy_remark
 from twinledger.connectors.mqtt.payloads import sparkplug_error
 from twinledger.connectors.mqtt.publishing import require_features
 from twinledger.connectors.mqtt.session import Limits, Session, open_session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
-from twinledger.connectors.mqtt.topics import fill, names_in
-from twinledger.inputs.units import to_model
+from twinledger.connectors.mqtt.topics import fill
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
 
 _TIMEOUT_SECONDS: Final = 10.0
 _NO_TWIN: Final = "(check)"
@@ -44,7 +41,8 @@ async def check(
                 try:
                     yield (
                         mapping.topic.text,
-                        await _check_mapping(ledger, mapping) + _privacy(settings, mapping),
+                        await _check_mapping(ledger, mapping)
+                        + privacy_remark(mapping, settings.outbox, settings.readings),
                     )
                 except LedgerError as error:
                     yield mapping.topic.text, error
@@ -90,25 +88,7 @@ async def _check_publishing(session: Session, settings: Settings) -> str:
     return f"the broker takes {features}{size}"
 
 
-def _privacy(settings: Settings, mapping: ReadingMapping) -> str:
-    """Readers at the end of a file look as if they were for all of it."""
-    if mapping.is_private() or settings.outbox.is_private():
-        return "; private"
-    is_mixed = any(each.is_private() for each in settings.readings)
-    return "; no readers, so PUBLIC unless the ledger has it as private" if is_mixed else ""
-
-
 async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:
-    """Returns a remark on a mapping. Which twins a topic's parts will name, only messages tell."""
     if error := sparkplug_error(mapping.topic.text):
         raise error
-    name = mapping.series or mapping.property or ""
-    if names_in(mapping.twin):
-        prefix = mapping.twin.partition("{")[0]
-        async with aclosing(ledger.twins.summaries(prefix=prefix)) as twins:
-            if await anext(twins, None) is None:
-                raise LedgerError(Code.TWIN_NOT_FOUND, f"none fits {mapping.twin}")
-        return f"goes to {name} of {mapping.twin}; each twin is checked with its first reading"
-    unit = await model_unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
-    to_model(mapping.unit or "", unit)
-    return f"goes to {name} of {mapping.twin}" + (f", in {unit}" if unit else "")
+    return await destination_remark(ledger, mapping)

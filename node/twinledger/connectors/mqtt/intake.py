@@ -16,8 +16,8 @@ from typing import Any, Final, NoReturn
 
 from twinledger.client import Value
 from twinledger.connectors import Answer, Outbox, Reading
+from twinledger.connectors.mapping.clocks import Clocks
 from twinledger.connectors.mqtt.absences import Absences
-from twinledger.connectors.mqtt.clocks import Clocks
 from twinledger.connectors.mqtt.origins import digest_of
 from twinledger.connectors.mqtt.payloads import (
     answer_of,

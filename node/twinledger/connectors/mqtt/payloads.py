@@ -1,95 +1,39 @@
 """Turns the payload of a message into readings, or into the answer to a command."""
 
-import math
 import re
 from collections.abc import Mapping
 from typing import Any, Final
 
 from twinledger.connectors import Answer, Kind, Reading
-from twinledger.connectors.mqtt.clocks import Clocks, Series
+from twinledger.connectors.mapping.clocks import Clocks
+from twinledger.connectors.mapping.payloads import (
+    content_of,
+    entries_of,
+    looks_like_code,
+    measurement_of,
+    part_at,
+    unreadable,
+)
 from twinledger.connectors.mqtt.settings import ReadingMapping
 from twinledger.connectors.mqtt.topics import fill
-from twinledger.inputs.digits import PAYLOAD_CODE, VERSION
-from twinledger.inputs.numbers import DEVICE, DOUBLES, read_number
-from twinledger.inputs.times import counted_ns, microseconds, read_iso
-from twinledger.inputs.values import read_value
 from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.errors import LedgerError
 
-PAYLOAD_BYTES_MAX: Final = 64 << 10
+__all__ = [
+    "answer_of",
+    "content_of",
+    "entries_of",
+    "looks_like_code",
+    "reading_of",
+    "sparkplug_error",
+]
 
-_NUMBER_MAX: Final = 1e30
-_MISSING: Final = object()
-_STRING: Final = r'"(?:[^"\\]|\\.)*+"?'
-"""Comes first in the next two, so that nothing within quotes is replaced."""
-_NOT_FINITE: Final = re.compile(
-    rf"{_STRING}|([-+]?\b(?:nan|inf|infinity)\b)", re.IGNORECASE | re.DOTALL
-)
-_NUMBER: Final = re.compile(rf"{_STRING}|(-?[0-9][0-9.eE+-]*)", re.DOTALL)
 _SPARKPLUG: Final = re.compile(r"spBv1\.0/(?!STATE/)")
-
-
-def content_of(payload: bytes, *, as_text: bool = False) -> Any:
-    """Returns a payload as JSON if it is JSON, else as a number if it is one, else as text.
-
-    With `as_text`, every number in it is a text, as it is written.
-
-    Raises:
-        LedgerError: PAYLOAD_UNREADABLE, or an error of `json_form.parse`.
-    """
-    if len(payload) > PAYLOAD_BYTES_MAX:
-        raise _unreadable(f"it has {len(payload):,} bytes, and {PAYLOAD_BYTES_MAX:,} are allowed")
-    try:
-        text = payload.decode("utf-8-sig").strip()
-    except UnicodeDecodeError:
-        raise _unreadable("it is not text in UTF-8") from None
-    if not text:
-        raise _unreadable("it is empty")
-    is_document = text[0] in '{["'
-    if as_text:
-        quoted = _NUMBER.sub(lambda match: f'"{match[1]}"' if match[1] else match[0], text)
-        try:
-            return _document(quoted) if is_document else text
-        except LedgerError:
-            return text  # such as [E12] overheated
-    if is_document:
-        return _document(text)
-    number = read_number(text, DEVICE)  # one that cannot be stored is refused with its mapping
-    return read_value(text) if number is None else number
-
-
-def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
-    """Returns whether a payload is read as a number though it may be none: 0071, or 4E21.
-
-    For a property, so may 1.10. Sensors pad their samples like that all the time.
-    """
-    text = payload.strip().decode("latin-1")
-    return bool(PAYLOAD_CODE.fullmatch(text) or (is_property and VERSION.fullmatch(text)))
 
 
 def sparkplug_error(topic: str) -> LedgerError | None:
     """Returns the error for a topic that carries Sparkplug's protobuf; None for any other."""
-    return _unreadable("Sparkplug B is not supported") if _SPARKPLUG.match(topic) else None
-
-
-def entries_of(mapping: ReadingMapping, content: Any) -> list[Any]:
-    """Returns the parts of a message that hold one reading each: itself, or those of its list.
-
-    Raises:
-        LedgerError: PAYLOAD_UNREADABLE.
-    """
-    path = mapping.value_at
-    if mapping.each_at:
-        if mapping.optional and _is_absent(content, mapping.each_at):
-            return []
-        if not isinstance(entries := _at(content, mapping.each_at), list):
-            raise _unreadable(f"it has no list at {mapping.each_at}")
-    elif isinstance(content, list) and path and not path.partition(".")[0].isdecimal():
-        entries = content
-    else:
-        entries = [content]
-    return [each for each in entries if not (mapping.optional and _is_absent(each, path))]
+    return unreadable("Sparkplug B is not supported") if _SPARKPLUG.match(topic) else None
 
 
 def reading_of(
@@ -104,20 +48,8 @@ def reading_of(
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or the error of a name or value that no ledger takes.
     """
-    value = _at(entry, mapping.value_at)
-    if isinstance(value, float) and not math.isfinite(value):
-        raise LedgerError(Code.NOT_FINITE, mapping.value_at or "the payload")
-    value = json_form.value_from_json(value)
-    if mapping.numeric:
-        value = _number(value)
     series = fill(mapping.twin, parts), fill(mapping.series or mapping.property or "", parts)
-    time_us = arrival_us
-    if mapping.time_at:
-        time = _at(entry, mapping.time_at)
-        time_us = _time_us(time, mapping, series, arrival_us, clocks or Clocks())
-    unit = _at(entry, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
-    if not isinstance(unit, str):
-        raise _unreadable(f"its unit at {mapping.unit_at} is not a text")
+    time_us, value, unit = measurement_of(mapping, series, entry, arrival_us, clocks or Clocks())
     kind = Kind.SAMPLE if mapping.series else Kind.PROPERTY
     return Reading(*series, time_us, value, kind, unit, mapping.readers, mapping.keep)
 
@@ -128,84 +60,8 @@ def answer_of(twin_id: str, content: Any) -> Answer:
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or the error of a name or value that no ledger takes.
     """
-    name, number = _at(content, "name"), _at(content, "number")
+    name, number = part_at(content, "name"), part_at(content, "number")
     error = content.get("error")
     if not (isinstance(name, str) and type(number) is int and isinstance(error, str | None)):
-        raise _unreadable("in an answer, name and error are texts, and number is a whole number")
+        raise unreadable("in an answer, name and error are texts, and number is a whole number")
     return Answer(twin_id, name, number, json_form.value_from_json(content.get("result")), error)
-
-
-def _document(text: str) -> Any:
-    """Parses JSON in which a failed sensor may have put NaN. Only that value is then refused."""
-    try:
-        try:
-            return json_form.parse(text)
-        except LedgerError:
-            overflowing = _NOT_FINITE.sub(lambda match: "1e999" if match[1] else match[0], text)
-            return json_form.parse(overflowing)
-    except LedgerError as error:
-        if error.code is Code.BAD_REQUEST:
-            raise _unreadable(error.detail) from error
-        raise
-
-
-def _at(content: Any, path: str | None) -> Any:
-    """Returns the part of a JSON document at a path such as `data.values.0`."""
-    if (part := _find(content, path)) is _MISSING:
-        raise _unreadable(f"it has nothing at {path}")
-    return part
-
-
-def _is_absent(content: Any, path: str | None) -> bool:
-    if path and not isinstance(content, dict | list | None):
-        return False  # it is no document, which is an error
-    return (part := _find(content, path)) is _MISSING or part is None
-
-
-def _find(content: Any, path: str | None) -> Any:
-    return _descend(content, path.split(".")) if path else content
-
-
-def _descend(content: Any, steps: list[str]) -> Any:
-    """A key may have dots, as pm2.5 has. The shortest key that leads to a value is taken."""
-    if not steps:
-        return content
-    if isinstance(content, list) and steps[0].isdecimal() and int(steps[0]) < len(content):
-        return _descend(content[int(steps[0])], steps[1:])
-    for count in range(1, len(steps) + 1) if isinstance(content, dict) else ():
-        key = ".".join(steps[:count])
-        if key in content and (part := _descend(content[key], steps[count:])) is not _MISSING:
-            return part
-    return _MISSING
-
-
-def _number(value: object) -> float:
-    if isinstance(value, int | float) and not isinstance(value, bool):
-        return value
-    if not isinstance(value, str):
-        raise _unreadable("its value is not a number")
-    if (number := read_number(value, DOUBLES)) is None:
-        raise _unreadable(f"{excerpt(value)} is not a number")
-    return number
-
-
-def _time_us(
-    time: Any, mapping: ReadingMapping, series: Series, arrival_us: int, clocks: Clocks
-) -> int:
-    try:
-        if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
-            if (stated := read_iso(time)).tzinfo is not None:
-                return microseconds(stated)
-            return clocks.local_time_us(series, stated, mapping.time_zone, arrival_us)
-        number = json_form.parse(time) if isinstance(time, str) else time
-    except (ValueError, OverflowError, LedgerError):
-        raise _unreadable(f"{excerpt(time)} is not a time") from None
-    if type(number) not in (int, float) or not abs(number) < _NUMBER_MAX:
-        raise _unreadable(f"it has no time at {mapping.time_at}")
-    if not mapping.time_unit:
-        raise _unreadable("its time is a number, and the mapping has no time_unit")
-    return counted_ns(number, mapping.time_unit) // 1000
-
-
-def _unreadable(detail: str) -> LedgerError:
-    return LedgerError(Code.PAYLOAD_UNREADABLE, detail)

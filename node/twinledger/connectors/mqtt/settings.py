@@ -1,8 +1,5 @@
 """The settings of the MQTT connector: a TOML file and the environment, checked first."""
 
-import os
-import tomllib
-from datetime import tzinfo
 from itertools import combinations
 from pathlib import Path
 from typing import Annotated, Literal, Self
@@ -12,31 +9,23 @@ from pydantic import (
     BeforeValidator,
     Field,
     PlainValidator,
-    ValidationInfo,
     model_validator,
 )
 
+from twinledger.connectors.mapping.settings import (
+    Address,
+    File,
+    LedgerSection,
+    MetricsSection,
+    PayloadMapping,
+    RecordingSection,
+    require_readers_kept,
+)
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
-from twinledger.connectors.readings import Reading
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
-from twinledger.files.text import plain_text
-from twinledger.inputs.unit_names import unit_named
-from twinledger.inputs.zones import DEVICE, read_zone
-from twinledger.ledger import names
-from twinledger.ledger.canonical import MAX_DEPTH
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_prefix, escape_twin_id
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import escape_prefix
 from twinledger.ledger.untrusted import excerpt
-
-
-def _beside_the_file(path: Path, info: ValidationInfo) -> Path:
-    return Path(info.context or "") / path
-
-
-def _address(text: str) -> str:
-    if not names.is_address(text):
-        raise ValueError("an address is HOST:PORT without mqtt://, such as broker.example:8883")
-    return text
 
 
 def _pattern(text: object) -> Pattern:
@@ -51,38 +40,14 @@ def _qos(value: object) -> object:
     return int(value) if value in ("0", "1") else value  # a variable's value is a text
 
 
-def _json_path(text: str) -> str:
-    if text.startswith(("$.", "$[")):
-        raise ValueError("this is not JSONPath: write it like data.values.0")
-    return text
-
-
-def _zone(name: object) -> tzinfo:
-    if zone := read_zone(str(name), DEVICE):
-        return zone
-    raise ValueError(
-        f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
-    )
-
-
 def _of_one_twin(pattern: Pattern) -> Pattern:
     if names_in(pattern.text) != {"twin"} or {"+", "#"} & set(pattern.text):
         raise ValueError("it needs the level {twin}, and may have no other name, + or #")
     return pattern
 
 
-File = Annotated[Path, AfterValidator(_beside_the_file)]
-Address = Annotated[str, AfterValidator(_address)]
-JsonPath = Annotated[str, AfterValidator(_json_path)]
 Topic = Annotated[Pattern, PlainValidator(_pattern)]
 TwinTopic = Annotated[Topic, AfterValidator(_of_one_twin)]
-
-
-class LedgerSection(Section):
-    """The ledger, and the identity that signs; by default the profile's."""
-
-    profile: File
-    key: File | None = None
 
 
 class BrokerSection(Section):
@@ -113,82 +78,21 @@ class BrokerSection(Section):
         return self
 
 
-class _WithReaders(Section):
-    """The keys that make series private."""
-
-    readers: tuple[str, ...] | None = None
-    keep: str | None = None
-
-    def is_private(self) -> bool:
-        """Returns whether one of them is given."""
-        return self.readers is not None or self.keep is not None
-
-    @model_validator(mode="after")
-    def _check_readers(self) -> Self:
-        try:
-            Reading("any", "any", 0, 0, readers=self.readers, keep=self.keep)
-        except LedgerError as error:
-            raise ValueError(error.message) from error
-        return self
-
-
-class OutboxSection(_WithReaders):
+class OutboxSection(RecordingSection):
     """The file in which readings wait for the ledger."""
 
     file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
     max_mib: int = Field(default=1024, ge=1)
-    max_age_seconds: float = Field(default=1.0, gt=0, le=3600)
-    one_by_one: bool = False
-    public: bool = False
     inherit_from: str = ""
-    copies: int = Field(default=0, ge=0, le=32)
-    ignore_rules: bool = False
 
 
-class MetricsSection(Section):
-    """The address at which Prometheus gets the metrics; none by default."""
-
-    listen: Address | None = None
-
-
-class ReadingMapping(_WithReaders):
-    """A mapping from topics to a series or a property. Keys that end in `_at` are JSON paths."""
+class ReadingMapping(PayloadMapping):
+    """A mapping for the topics that match a pattern."""
 
     topic: Topic
-    twin: str
-    series: str | None = None
-    property: str | None = None
-    each_at: JsonPath | None = None
-    """A list of readings, within each of which the other paths begin."""
-    value_at: JsonPath | None = None
-    optional: bool = False
-    """Whether a message may lack the value."""
-    text: bool = False
-    """Whether a value that looks like a number stays a text, as it is written."""
-    numeric: bool = False
-    """Whether the value must be a number, which may stand in quotes."""
-    time_at: JsonPath | None = None
-    time_unit: Literal["s", "ms", "us", "ns"] | None = None
-    time_zone: Annotated[tzinfo | None, PlainValidator(_zone)] = None
-    unit: Annotated[str, AfterValidator(unit_named)] | None = None
-    unit_at: JsonPath | None = None
-
-    def is_bare(self) -> bool:
-        """Returns whether the whole payload is the value, and nothing states its type."""
-        return not (self.text or self.numeric or self.value_at or self.each_at)
 
     @model_validator(mode="after")
-    def _check(self) -> Self:
-        if (self.series is None) == (self.property is None):
-            raise ValueError("name either a series or a property")
-        if self.unit and self.unit_at:
-            raise ValueError("give either unit or unit_at")
-        if self.text and self.numeric:
-            raise ValueError("give either text or numeric")
-        if self.time_zone and (self.time_unit or not self.time_at):
-            raise ValueError("time_zone needs time_at, and no time_unit: a number is always UTC")
-        if (self.time_at or self.unit_at) and not self.value_at:
-            raise ValueError("time_at and unit_at need value_at")
+    def _check_parts(self) -> Self:
         name = self.series or self.property or ""
         example = dict.fromkeys(names_in(self.topic.text), "x")
         if missing := sorted((names_in(self.twin) | names_in(name)) - example.keys()):
@@ -197,11 +101,7 @@ class ReadingMapping(_WithReaders):
             # A misspelt part must not pass for a name that has braces.
             if {"{", "}"} & set(fill(template, example)) or template in ("+", "#"):
                 raise ValueError(f"{excerpt(template)}: write a part of the topic like {{name}}")
-        try:
-            escape_twin_id(fill(self.twin, example))
-            names.path(escape_path(fill(name, example)), MAX_DEPTH)
-        except LedgerError as error:
-            raise ValueError(error.message) from error
+        self._check_names(fill(self.twin, example), fill(name, example))
         return self
 
 
@@ -255,12 +155,7 @@ class Settings(Section):
     def _check(self) -> Self:
         if not self.readings and not self.publish:
             raise ValueError("there is neither [[readings]] nor [[publish]]")
-        for each in self.readings:
-            if each.property and (each.is_private() or self.outbox.is_private()):
-                raise ValueError(
-                    f"every member would see the property {each.property}; give readers and keep"
-                    " only to the mappings of series"
-                )
+        self.outbox.check_properties(self.readings)
         for own in self.outgoing:
             for other in self.incoming:
                 if overlap(own.filter, other.filter):
@@ -284,20 +179,5 @@ def load(path: Path) -> Settings:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
     settings = read_settings(path, Settings, setting_variables(MQTT_PREFIX))
-    for key in _WithReaders.model_fields:
-        if getattr(settings.outbox, key) is None and (variable := _variable_that_loses(path, key)):
-            name = f"{MQTT_PREFIX}OUTBOX__{key.upper()}"
-            detail = f"{variable} leaves outbox.{key} unset; remove it, or give {name} a value"
-            raise LedgerError(Code.CONFIG_INVALID, detail)
+    require_readers_kept(path, MQTT_PREFIX, "outbox", settings.outbox)
     return settings
-
-
-def _variable_that_loses(path: Path, key: str) -> str | None:
-    """Returns one that is empty, is misspelt, or replaces the table. It could publish readings."""
-    table = f"{MQTT_PREFIX}OUTBOX__"
-    if table in os.environ:
-        outbox = tomllib.loads(plain_text(path.read_bytes()).decode()).get("outbox")
-        if isinstance(outbox, dict) and key in outbox:
-            return table
-    spellings = table + key.upper(), table[:-1] + key.upper()
-    return next((each for each in os.environ if each.upper() in spellings), None)

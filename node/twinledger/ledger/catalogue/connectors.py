@@ -206,4 +206,30 @@ CONNECTORS: dict[Code, Entry] = {
         "number.",
         STATE,
     ),
+    # Kafka.
+    Code.KAFKA_UNAVAILABLE: Entry(
+        "Kafka cannot be used now",
+        "If this lasts, check the brokers, cluster.brokers, cluster.tls, and whether the brokers "
+        "need a login. A running connector keeps trying.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.KAFKA_REFUSED: Entry(
+        "Kafka and the connector do not accept each other",
+        "Check the username, the password, the mechanism and the certificates under [cluster], "
+        "and Kafka's access rules for the topics and the group.",
+        DENIED,
+    ),
+    Code.MESSAGES_LOST: Entry(
+        "There is a gap: Kafka deleted messages before they were recorded",
+        "Have their source send them again, and raise the topic's retention. The connector goes "
+        "on with the oldest message that is left.",
+        LOST,
+    ),
+    Code.POSITION_UNUSABLE: Entry(
+        "The connector cannot tell which of Kafka's messages are recorded",
+        "Check ledger.positions and cluster.brokers. If they are right, name the next message to "
+        "record with the connector's option --move TOPIC:PARTITION=OFFSET.",
+        STATE,
+    ),
 }

@@ -355,6 +355,10 @@ export type Code =
   | "TIME_ZONE_MISSING"
   | "TIME_AMBIGUOUS"
   | "NUMBER_AMBIGUOUS"
+  | "KAFKA_UNAVAILABLE"
+  | "KAFKA_REFUSED"
+  | "MESSAGES_LOST"
+  | "POSITION_UNUSABLE"
   | "FILE_UNREADABLE"
   | "FILE_AMBIGUOUS"
   | "FILE_TOO_LARGE"
@@ -746,6 +750,10 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   TIME_ZONE_MISSING: {"sentence": "A time names no zone, and is recorded as UTC", "nextStep": "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC."},
   TIME_AMBIGUOUS: {"sentence": "A local time falls into a change of the clocks, and may be recorded an hour off", "nextStep": "Have the device send UTC, or its offset with each time."},
   NUMBER_AMBIGUOUS: {"sentence": "A payload looks like a code, and is read as a number", "nextStep": "Set the topic's text = true to keep it as it is written, or numeric = true if it is a number."},
+  KAFKA_UNAVAILABLE: {"sentence": "Kafka cannot be used now", "nextStep": "If this lasts, check the brokers, cluster.brokers, cluster.tls, and whether the brokers need a login. A running connector keeps trying.", "waitingHelps": true},
+  KAFKA_REFUSED: {"sentence": "Kafka and the connector do not accept each other", "nextStep": "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access rules for the topics and the group."},
+  MESSAGES_LOST: {"sentence": "There is a gap: Kafka deleted messages before they were recorded", "nextStep": "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left."},
+  POSITION_UNUSABLE: {"sentence": "The connector cannot tell which of Kafka's messages are recorded", "nextStep": "Check ledger.positions and cluster.brokers. If they are right, name the next message to record with the connector's option --move TOPIC:PARTITION=OFFSET."},
   FILE_UNREADABLE: {"sentence": "The file cannot be read", "nextStep": "Check that the file is complete and of the expected kind, or save it again. Nothing was recorded."},
   FILE_AMBIGUOUS: {"sentence": "The file can be read in more than one way", "nextStep": "Add the option that the message names. Nothing was recorded."},
   FILE_TOO_LARGE: {"sentence": "The file exceeds a limit", "nextStep": "Split the file, or remove the part that the message names. Nothing was recorded."},

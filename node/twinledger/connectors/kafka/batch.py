@@ -1,0 +1,209 @@
+"""The messages that are being recorded, and which of their rows are settled. It does no I/O."""
+
+import zlib
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from twinledger.client.internal.writing import Privacy
+from twinledger.connectors.kafka.letters import Letter, Note, Reason
+from twinledger.connectors.kafka.messages import Fault, Item, Mapper, Message, label_of
+from twinledger.connectors.kafka.positions import ALL, UNKNOWN, Partition, Position, Positions
+from twinledger.connectors.readings import Row
+from twinledger.ledger.errors import Code, LedgerError
+
+_WEIGHT_PER_MOVE: Final = 1000
+"""A full batch has 64,000 readings, or fewer if transactions are small. However they are divided,
+their masks then take less than a quarter of one."""
+_BYTES_MAX: Final = 32 << 20
+_SERIES_NOTED_MAX: Final = 500
+_REASONS_MAX: Final = 8
+_UNCERTAIN: Final = LedgerError(
+    Code.READING_UNCERTAIN,
+    message="The mappings were changed while this message was recorded in part.",
+)
+
+
+@dataclass(eq=False, slots=True)
+class _Stretch:
+    """The messages of one partition: all before `end` that were not settled."""
+
+    partition: Partition
+    start: Position
+    end: int
+    masks: dict[int, int] = field(default_factory=dict)
+    last: Message | None = None
+
+
+class _Entry(NamedTuple):
+    stretch: _Stretch
+    offset: int
+    first_id: int
+    items: list[Item]
+    message: Message
+    earlier: Note | None
+
+
+def anchor_of(message: Message) -> tuple[int, int]:
+    """Returns enough to tell a message from another at its offset, and nothing of its content."""
+    return message.offset, zlib.crc32(str(message.time_ms).encode()) & 0xFFFF
+
+
+class Batch:
+    """Messages of several partitions.
+
+    Attributes:
+        rows: The rows to send, by the readers that their mappings name.
+        faults: For each topic, the reasons of readings that cannot be sent.
+        counts: The number of messages by outcome; final once `letters` has been called.
+    """
+
+    def __init__(self, positions: Positions, mapper: Mapper) -> None:
+        self.positions, self._mapper, self._moves_max = positions, mapper, positions.moves_max
+        self.rows = defaultdict[Privacy | None, list[Row]](list)
+        self.faults = list[tuple[str, LedgerError]]()
+        self.counts = Counter[str]()
+        self._stretches: dict[tuple[str, int], _Stretch] = {}
+        self._entries: list[_Entry] = []
+        """The message of each row, by the row's id."""
+        self._errors: dict[int, LedgerError] = {}
+        self._unchanged: list[tuple[Partition, Letter]] = []
+        self._weight = self._bytes = 0
+
+    @property
+    def partitions(self) -> list[Partition]:
+        """Those that it advances."""
+        return [each.partition for each in self._stretches.values()]
+
+    @property
+    def is_full(self) -> bool:
+        """Whether it must be sent before it takes more."""
+        return (
+            self._weight >= self._moves_max * _WEIGHT_PER_MOVE
+            or self._bytes >= _BYTES_MAX
+            or len(self._stretches) >= self._moves_max
+        )
+
+    def reach(self, partition: tuple[str, int], end: int) -> _Stretch:
+        """Notes that a partition has no further message to record before an offset."""
+        if (stretch := self._stretches.get(partition)) is None:
+            named = Partition(*partition)
+            start = self.positions.of[named].under(self._mapper.digests[named.topic])
+            stretch = self._stretches[partition] = _Stretch(named, start, start.offset)
+        if end > stretch.end:
+            self._weight += (end - stretch.end).bit_length() - 1
+            stretch.end = end
+        return stretch
+
+    def add(self, record: Message, letter: Letter | None = None) -> None:
+        """Takes a partition's next record. That of a letter stands for the message within."""
+        offset, first_id = record.offset, len(self._entries)
+        stretch = self.reach(record[:2], offset + 1)
+        stretch.last, mask = record, stretch.start.mask_at(offset)
+        earlier, message = letter or (None, record)
+        items = [] if mask == ALL else self._mapper.items(message, first_id)
+        self._weigh(message, len(items))
+        if not items:
+            stretch.masks[offset] = ALL
+            self.counts["empty"] += mask != ALL
+            return
+        self.counts["recorded"] += 1
+        self._entries += [_Entry(stretch, offset, first_id, items, message, earlier)] * len(items)
+        stretch.masks[offset] = mask
+        for index, (route, row, number) in enumerate(items):
+            if mask > 0 and mask >> index & 1:
+                continue
+            if mask == UNKNOWN or isinstance(row, Fault):
+                error = row.error if isinstance(row, Fault) and mask != UNKNOWN else _UNCERTAIN
+                self._errors[first_id + index] = error
+                self.faults.append((message.topic, error))
+            elif not (earlier and label_of(route, row, number) in earlier.settled):
+                self.rows[route.privacy].append(row)
+
+    def keep(self, record: Message, letter: Letter) -> None:
+        """Takes the record of a letter that is set aside again without an attempt."""
+        stretch = self.reach(record[:2], record.offset + 1)
+        stretch.masks[record.offset] = mask = stretch.start.mask_at(record.offset)
+        if mask:
+            reasons = [_reason(_UNCERTAIN, None)]
+            letter = letter._replace(note=letter.note.model_copy(update={"reasons": reasons}))
+        self._unchanged.append((stretch.partition, letter))
+        self._weigh(record, 1)
+
+    def _weigh(self, message: Message, readings: int) -> None:
+        self._weight += readings or 1
+        self._bytes += len(message.value or b"") + len(message.key or b"")
+        for name, value in message.headers:
+            self._bytes += len(name) + len(value or b"")
+
+    def is_untyped(self, row: Row) -> bool:
+        """Returns whether a row was a whole payload, with nothing to state its type."""
+        entry = self._entries[row.id]
+        return entry.items[row.id - entry.first_id][0].is_bare
+
+    def toggle(self, rows: Iterable[Row]) -> dict[Partition, Position]:
+        """Marks rows as settled, or takes that back. Returns their partitions' positions."""
+        changed, entries = set(), self._entries
+        for row in rows:
+            stretch, offset, first_id, items, _, _ = entries[row.id]
+            whole = (1 << len(items)) - 1
+            mask = (stretch.masks[offset] & whole) ^ (1 << (row.id - first_id))
+            stretch.masks[offset] = ALL if mask == whole else mask
+            changed.add(stretch)
+        return {each.partition: _position(each, each.masks) for each in changed}
+
+    def set_aside(self, rows: Iterable[Row], error: LedgerError) -> None:
+        """Notes why rows are not recorded. They stay unsettled until their letters are stored."""
+        self._errors.update((row.id, error) for row in rows)
+
+    def letters(self) -> dict[Partition, list[Letter]]:
+        """Returns the messages to set aside, once all rows have been tried."""
+        letters = defaultdict[Partition, list[Letter]](list)
+        for first_id in sorted({self._entries[each].first_id for each in self._errors}):
+            entry = self._entries[first_id]
+            letters[entry.stretch.partition].append(Letter(self._note(entry), entry.message))
+            self.counts["recorded"] -= 1
+        for partition, letter in self._unchanged:
+            letters[partition].append(letter)
+        self.counts["rejected"] = sum(map(len, letters.values()))
+        return letters
+
+    def final_positions(self) -> dict[Partition, Position]:
+        """Returns the positions after all its messages."""
+        return {each.partition: _position(each, {}) for each in self._stretches.values()}
+
+    def _note(self, entry: _Entry) -> Note:
+        message, reasons = entry.message, dict[Reason, None]()
+        settled = {*entry.earlier.settled} if entry.earlier else set()
+        times = defaultdict[tuple[str, str] | None, list[int]](list)
+        for row_id, (route, row, number) in enumerate(entry.items, entry.first_id):
+            series = row.series if isinstance(row, Fault) else row[1:3]
+            times[series].append(message.time_ms * 1000 if isinstance(row, Fault) else row.time_us)
+            if error := self._errors.get(row_id):
+                reasons[_reason(error, series)] = None
+            elif isinstance(row, Row):
+                settled.add(label_of(route, row, number))
+        spans = [(*series, min(own), max(own)) for series, own in times.items() if series]
+        return Note(
+            topic=message.topic,
+            topic_id=(entry.earlier or entry.stretch.start).topic_id,
+            partition=message.partition,
+            offset=message.offset,
+            time_ms=message.time_ms,
+            reasons=[*reasons][:_REASONS_MAX],
+            settled=settled,
+            spans=[] if None in times or len(spans) > _SERIES_NOTED_MAX else spans,
+            private={each.name for each in self._mapper.routes[message.topic] if each.privacy},
+        )
+
+
+def _reason(error: LedgerError, series: tuple[str, str] | None) -> Reason:
+    return Reason(*(series or ("", "")), str(error.code), error.message[:500])
+
+
+def _position(stretch: _Stretch, masks: dict[int, int]) -> Position:
+    position = stretch.start.advanced(masks, stretch.end)
+    if stretch.last and stretch.last.offset < position.offset:
+        return replace(position, anchor=anchor_of(stretch.last))
+    return position

@@ -1,0 +1,68 @@
+"""Destroys the copies of rejected messages that have a reading which is erased or has expired.
+
+A letter without the copy takes the key of each, and Kafka's compaction then removes the first.
+"""
+
+from contextlib import aclosing
+
+from twinledger.client import Ledger
+from twinledger.client.internal.writing import KnownTerms, by_twin, has_private_series, writer_of
+from twinledger.connectors.kafka.clients import Cluster
+from twinledger.connectors.kafka.letters import Letters, Note
+from twinledger.connectors.kafka.messages import Message
+from twinledger.connectors.private_rows import gone_periods
+from twinledger.connectors.private_table import Series
+
+
+class Eraser:
+    """Follows the topic, and reads it again only when more of its series is gone."""
+
+    def __init__(self, cluster: Cluster, ledger: Ledger) -> None:
+        self._cluster, self._letters = cluster, Letters(cluster)
+        self._session = writer_of(ledger).session
+        self._terms = KnownTerms(self._session, None)
+        self._latest: dict[Series, int] = {}
+        """The offset of each series' latest copy."""
+        self._gone: dict[Series, list[range]] = {}
+        self._end = 0
+
+    async def sweep(self) -> int:
+        """Returns the number of copies that it has replaced."""
+        if not await has_private_series(self._session):
+            return 0
+        log = await self._letters.log()
+        new = range(self._end, log.stop) if log.start <= self._end <= log.stop else log
+        self._latest = {series: at for series, at in self._latest.items() if at in log}
+        async with aclosing(self._letters.read(new)) as letters:
+            async for record, (note, _) in letters:
+                if note.has_copy:
+                    self._latest.update((span[:2], record.offset) for span in note.spans)
+        if self._latest:
+            await self._terms.refresh(by_twin(self._latest))
+        gone = gone_periods(self._terms, self._latest)
+        is_known = all(self._gone.get(series) == each for series, each in gone.items())
+        count = await self._replace(new if is_known else log, gone) if gone else 0
+        self._gone, self._end = gone, log.stop
+        return count
+
+    async def _replace(self, offsets: range, gone: dict[Series, list[range]]) -> int:
+        replacements: dict[bytes | None, Message] = {}
+        async with aclosing(self._letters.read(offsets)) as letters:
+            async for record, (note, message) in letters:
+                if note.erased:
+                    replacements.pop(record.key, None)
+                elif note.has_copy and _is_gone(note, gone):
+                    note.erased, note.has_copy = True, False
+                    note.spans, note.reasons, note.settled, note.time_ms = [], [], set(), 0
+                    replacements[record.key] = self._letters.record_of(record.key, note, message)
+        if replacements:
+            await self._cluster.write(replacements.values())
+        return len(replacements)
+
+
+def _is_gone(note: Note, gone: dict[Series, list[range]]) -> bool:
+    return any(
+        first_us < period.stop and period.start <= last_us
+        for twin_id, name, first_us, last_us in note.spans
+        for period in gone.get((twin_id, name), ())
+    )

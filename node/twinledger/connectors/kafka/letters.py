@@ -1,0 +1,175 @@
+"""The dead-letter topic: each *letter* is a message that was set aside, with a note.
+
+Letters are written before the position passes their messages. If that move then fails, the next
+connector records those messages or sets them aside again, and the first letters must not count. So
+a position names its latest *bundle* of letters, and each bundle the one before. Only those count.
+
+A retry reads this topic like any other, with a position on the ledger.
+"""
+
+import secrets
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from typing import Final, NamedTuple
+
+from pydantic import BaseModel, ValidationError
+
+from twinledger.connectors.kafka.clients import Cluster, messages_in
+from twinledger.connectors.kafka.messages import Message
+from twinledger.connectors.kafka.positions import ALL, Partition, Position, Positions
+
+_NOTE: Final = "twinledger-note"
+_KEY: Final = "twinledger-key"
+_LETTER_BYTES_MAX: Final = 900_000
+_HEADER_BYTES: Final = 10
+_COMPACTION_MS: Final = 3_600_000
+_COMPACTION_MS_MAX: Final = 7 * 24 * _COMPACTION_MS
+
+
+class Reason(NamedTuple):
+    """Why a reading was not recorded. The names are empty if they could not be read."""
+
+    twin: str
+    name: str
+    code: str
+    reason: str
+
+
+class Note(BaseModel):
+    """Where a message came from, and what is left to do. It has no value of the message.
+
+    Attributes:
+        settled: The labels of its readings that a retry leaves out.
+        spans: The twin, name, first and last time of each of its series; none if any is unknown.
+        private: The templates of its topic's series that had readers.
+        has_copy: Whether the letter has the message. Otherwise a retry reads the original.
+        erased: Whether this replaces an earlier letter, to destroy its copy.
+        bundle: Its bundle.
+        previous: The bundle before that.
+        token: The position that was to be moved. While it stands, the bundle may yet count.
+    """
+
+    topic: str
+    topic_id: str
+    partition: int
+    offset: int
+    time_ms: int
+    reasons: list[Reason]
+    settled: set[str]
+    spans: list[tuple[str, str, int, int]]
+    private: set[str]
+    has_copy: bool = True
+    erased: bool = False
+    bundle: str = ""
+    previous: str = ""
+    token: str = ""
+
+
+class Letter(NamedTuple):
+    """A note and its message."""
+
+    note: Note
+    message: Message
+
+
+class Letters:
+    """The first partition of the topic."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self.partition = Partition(cluster.settings.rejected_topic, 0)
+
+    async def exists(self) -> bool:
+        """Returns whether Kafka has the topic."""
+        return bool(await self._cluster.topics([self.partition.topic]))
+
+    async def create(self, *, is_trial: bool = False) -> None:
+        """Creates the topic, unless it exists."""
+        if not await self.exists():
+            size = self._cluster.settings.rejected.max_mib << 20
+            options = {
+                "cleanup.policy": "compact,delete",
+                "retention.ms": "-1",
+                "retention.bytes": str(size),
+                "segment.bytes": str(size // 4),
+                "max.compaction.lag.ms": str(_COMPACTION_MS),
+            }
+            await self._cluster.create(self.partition.topic, options, is_trial=is_trial)
+
+    async def can_erase(self) -> bool:
+        """Returns whether Kafka soon destroys a letter that another has replaced."""
+        options = await self._cluster.options_of(self.partition.topic)
+        is_soon = 0 < int(options.get("max.compaction.lag.ms") or 0) <= _COMPACTION_MS_MAX
+        return is_soon and "compact" in options.get("cleanup.policy", "")
+
+    async def log(self) -> range:
+        """Returns the offsets that Kafka has."""
+        return (await self._cluster.logs([self.partition]))[self.partition]
+
+    async def store(
+        self,
+        letters: Sequence[Letter],
+        positions: Positions,
+        source: Partition,
+        may_be_private: bool,
+    ) -> str:
+        """Writes a bundle and returns its name. It copies nothing that an erasure would miss."""
+        may_be_private |= any(each.note.private for each in letters)
+        can_erase = may_be_private and await self.can_erase()
+        bundle, records = secrets.token_hex(8), []
+        for number, (note, message) in enumerate(letters):
+            note.bundle, note.previous = bundle, positions.of[source].letters
+            note.token = positions.tokens[source]
+            note.has_copy &= not may_be_private or (can_erase and bool(note.spans))
+            records.append(self.record_of(f"{bundle}-{number}".encode(), note, message))
+        await self._cluster.write(records)
+        return bundle
+
+    def record_of(self, key: bytes | None, note: Note, message: Message) -> Message:
+        """Returns a letter as it is written."""
+        headers = [*message.headers, (_KEY, message.key), (_NOTE, note.model_dump_json().encode())]
+        size = sum(_HEADER_BYTES + len(name.encode()) + len(it or b"") for name, it in headers)
+        if note.has_copy and size + len(message.value or b"") <= _LETTER_BYTES_MAX:
+            return Message(*self.partition, 0, 0, key, message.value, headers)
+        text = note.model_copy(update={"has_copy": False}).model_dump_json().encode()
+        return Message(*self.partition, 0, 0, key, b"", [(_KEY, None), (_NOTE, text)])
+
+    async def read(self, offsets: range) -> AsyncGenerator[tuple[Message, Letter], None]:
+        """Yields each record that is a letter, whether or not it counts."""
+        async with aclosing(messages_in(self._cluster, self.partition, offsets)) as records:
+            async for record in records:
+                if [name for name, _ in record.headers[-2:]] != [_KEY, _NOTE]:
+                    continue
+                *headers, (_, key), (_, text) = record.headers
+                try:
+                    note = Note.model_validate_json(text or b"")
+                except ValidationError:  # no connector wrote it
+                    continue
+                origin = note.topic, note.partition, note.offset, note.time_ms
+                yield record, Letter(note, Message(*origin, key, record.value, headers))
+
+    async def waiting(
+        self, positions: Positions, start: Position, end: int
+    ) -> AsyncGenerator[tuple[Message, Letter, bool], None]:
+        """Yields the letters that wait for a retry, and whether each counts already or may yet.
+
+        No others before `end` will ever count, if that was read before the positions.
+        """
+        offsets, previous, erased = range(start.offset, end), dict[str, str](), set[bytes | None]()
+        async with aclosing(self.read(range(start.offset, (await self.log()).stop))) as letters:
+            async for record, (note, _) in letters:
+                previous[note.bundle] = note.previous
+                if note.erased:
+                    erased.add(record.key)
+        counting, tokens = set[str](), {*positions.tokens.values()}
+        for position in positions.of.values():
+            bundle = position.letters
+            while bundle in previous:
+                counting.add(bundle)
+                bundle = previous.pop(bundle)
+        async with aclosing(self.read(offsets)) as letters:
+            async for record, letter in letters:
+                if record.key in erased or start.mask_at(record.offset) == ALL:
+                    continue
+                if letter.note.bundle in counting or letter.note.token in tokens:
+                    yield record, letter, letter.note.bundle in counting

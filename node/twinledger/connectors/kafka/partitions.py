@@ -1,0 +1,151 @@
+"""Compares the ledger's positions with Kafka's logs, before any message of them is recorded."""
+
+from collections.abc import Collection
+from contextlib import aclosing
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from twinledger.client import Ledger
+from twinledger.connectors.kafka.batch import anchor_of
+from twinledger.connectors.kafka.clients import Cluster, Reader
+from twinledger.connectors.kafka.messages import Message
+from twinledger.connectors.kafka.positions import Partition, Position, Positions
+from twinledger.ledger.errors import Code, LedgerError
+
+
+class Survey(NamedTuple):
+    """The partitions that exist, among those that were asked for.
+
+    Attributes:
+        logs: The offsets that Kafka has.
+        starts: The position from which to go on. It is new at a first start, and after a gap.
+        stopped: The reason for each partition that has none.
+    """
+
+    logs: dict[Partition, range]
+    starts: dict[Partition, Position]
+    stopped: dict[Partition, LedgerError]
+
+    async def commit(self, positions: Positions) -> None:
+        """Has the ledger take the positions that are new."""
+        await positions.move(
+            {it: new for it, new in self.starts.items() if new != positions.of.get(it)}
+        )
+
+
+def group_remark(ledger: Ledger, twin_id: str) -> str:
+    """Returns the text by which a group's offsets name the twin that they follow."""
+    return f"twinledger {ledger.chain_id.hex()[:16]} {twin_id}"
+
+
+def missing_topic(topic: str) -> LedgerError:
+    """Returns the error for a topic that the settings name and Kafka lacks."""
+    step = "Check its spelling, or create it. A running connector then finds it."
+    return LedgerError(
+        Code.KAFKA_UNAVAILABLE, topic, message=f"Kafka has no topic {topic}.", next_step=step
+    )
+
+
+async def survey(
+    cluster: Cluster, ledger: Ledger, positions: Positions, partitions: Collection[Partition]
+) -> Survey:
+    """Finds out where each partition goes on. It changes nothing."""
+    settings, cluster_id = cluster.settings, await cluster.id()
+    topics = await cluster.topics([*settings.topics, *(each.topic for each in partitions)])
+    existing = [
+        it for it in partitions if it.topic in topics and it.number < topics[it.topic].partitions
+    ]
+    result = Survey(await cluster.logs(existing), {}, {})
+    new = [each for each in existing if each not in positions.of]
+    remarks = await cluster.group_remarks(new) if new else {}
+    for partition, log in result.logs.items():
+        first = Position(cluster_id, topics[partition.topic].id, ((log.start, 0),))
+        if position := positions.of.get(partition):
+            start = _continued(position, first, log)
+        elif (remark := remarks.get(partition, "")).startswith(group_remark(ledger, "")):
+            start = f"its group has recorded it before, with positions in {remark.split()[-1]}"
+        else:
+            start = first
+        if isinstance(start, str):
+            result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, start)
+        else:
+            result.starts[partition] = start
+    await _check_anchors(cluster, result)
+    return result
+
+
+async def register(cluster: Cluster, ledger: Ledger, positions: Positions) -> None:
+    """Gives all partitions of new topics a position at once, so `start` holds for no later one."""
+    settings, known = cluster.settings, {each.topic for each in positions.of}
+    if names := {*settings.topics, settings.rejected_topic} - known:
+        result = await survey(cluster, ledger, positions, await partitions_of(cluster, names))
+        for partition, position in result.starts.items():
+            if settings.cluster.start == "latest" and partition.topic in settings.topics:
+                result.starts[partition] = position.advanced({}, result.logs[partition].stop)
+        await result.commit(positions)
+
+
+async def move(cluster: Cluster, ledger: Ledger, partition: Partition, offset: int) -> None:
+    """Sets a position on an operator's word."""
+    if partition not in await partitions_of(cluster, [partition.topic]):
+        raise LedgerError(Code.BAD_REQUEST, f"Kafka has no partition {partition}")
+    log = (await cluster.logs([partition]))[partition]
+    if not log.start <= offset <= log.stop:
+        detail = f"the offset of {partition} must be from {log.start} to {log.stop}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    topic = (await cluster.topics([partition.topic]))[partition.topic]
+    new = Position(await cluster.id(), topic.id, ((offset, 0),))
+    positions = await Positions.read(ledger, cluster.settings.ledger.positions)
+    old = positions.of.get(partition, new)
+    await positions.move(
+        {partition: replace(new, letters=old.letters, gaps=old.gaps, last_gap=old.last_gap)}
+    )
+
+
+async def partitions_of(cluster: Cluster, topics: Collection[str]) -> list[Partition]:
+    """Returns the partitions of those topics that exist."""
+    existing = await cluster.topics(topics)
+    return [Partition(name, it) for name in existing for it in range(existing[name].partitions)]
+
+
+def _continued(position: Position, first: Position, log: range) -> Position | str:
+    """Returns where a log goes on, or why that is not known."""
+    if position.cluster != first.cluster:
+        return f"its position is of the cluster {position.cluster}, and this is {first.cluster}"
+    if position.topic_id != first.topic_id:
+        gap = f"any from offset {position.offset} on, as the topic was deleted and made again"
+        position = replace(position, topic_id=first.topic_id, steps=first.steps, anchor=())
+    elif (end := position.steps[-1][0]) > log.stop:
+        return f"the log was truncated: it ends at offset {log.stop}, and was read up to {end}"
+    elif position.offset < log.start:
+        gap = f"offsets {position.offset} to {log.start - 1}"
+        position = position.advanced({}, log.start)
+    else:
+        return position
+    noticed = f"noticed at {datetime.now(UTC):%Y-%m-%dT%H:%MZ}"
+    return replace(position, gaps=position.gaps + 1, last_gap=f"{gap}, {noticed}")
+
+
+async def _check_anchors(cluster: Cluster, result: Survey) -> None:
+    """Stops each partition whose log was truncated, and has since grown past its position."""
+    anchors = {
+        partition: each.anchor
+        for partition, each in result.starts.items()
+        if each.anchor and each.anchor[0] in result.logs[partition]
+    }
+    if not anchors:
+        return
+    async with aclosing(Reader(cluster, {it: at[0] for it, at in anchors.items()})) as reader:
+        while anchors:
+            event = await reader.next()
+            if anchor := anchors.pop(partition := Partition(*event[:2]), None):
+                reader.pause(partition)
+                if (
+                    isinstance(event, Message)
+                    and event.offset == anchor[0]
+                    and anchor_of(event) != anchor
+                ):
+                    detail = f"the log was truncated: offset {event.offset} has another message now"
+                    result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, detail)
+                    del result.starts[partition]

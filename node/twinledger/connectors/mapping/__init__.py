@@ -1,0 +1,4 @@
+"""From a message's payload to readings, for every connector that has a settings file.
+
+Read in this order: ``settings`` (the shared tables), ``payloads``, ``clocks`` and ``remarks``.
+"""

@@ -1,0 +1,231 @@
+"""The connector with a real broker: transactions, deletions, compaction, TLS and logins."""
+
+import subprocess
+import sys
+import urllib.request
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+
+from tests.support.cli.commands import invoke
+from tests.support.connectors.kafka import GATEWAY, PRIVATE
+from twinledger.client import Effect, Permission
+from twinledger.connectors.kafka import letters
+from twinledger.devnet.creation import free_ports
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def admin(kafka):
+    return AdminClient({"bootstrap.servers": kafka.address, "log_level": 0})
+
+
+def done(futures):
+    return [each.result(60) for each in futures.values()]
+
+
+def gaps(plant):
+    return plant.command("status")["partitions"][0]["gaps"]
+
+
+def stored(kafka, topic):
+    """Returns the bytes of a topic's first partition. Compaction may be renaming its files."""
+    while True:
+        try:
+            return b"".join(it.read_bytes() for it in kafka.folder.glob(f"data/{topic}-0/*.log"))
+        except FileNotFoundError:
+            continue
+
+
+def test_only_committed_messages_count_and_deleted_markers_are_no_gap(plant, kafka, admin):
+    plant.producer = Producer({"bootstrap.servers": kafka.address, "transactional.id": plant.topic})
+    plant.producer.init_transactions(60)
+    with plant.running():
+        for value in range(4):
+            plant.producer.begin_transaction()
+            plant.pulses(value)
+            (plant.producer.abort_transaction if value % 2 else plant.producer.commit_transaction)()
+        plant.until(lambda: plant.command("status")["partitions"][0]["position"] == 8)
+    done(admin.delete_records([TopicPartition(plant.topic, 0, 8)]))
+    assert (plant.values(), gaps(plant), plant.problems) == ([0, 2], 0, [])
+
+
+def test_messages_that_were_deleted_unread_are_a_lasting_gap(plant, admin, monkeypatch):
+    plant.pulses(0)
+    plant.drain()
+    plant.pulses(1, 2, 3)
+    done(admin.delete_records([TopicPartition(plant.topic, 0, 3)]))
+    monkeypatch.setenv(
+        "TWINLEDGER_KAFKA_METRICS__LISTEN", address := f"127.0.0.1:{free_ports(1)[0]}"
+    )
+    with plant.running():
+        plant.until_settled()
+        with urllib.request.urlopen(f"http://{address}/metrics") as answer:
+            assert b"twinledger_kafka_gaps 1.0" in answer.read()
+    plant.until_reported("offsets 1 to 2")
+    assert (plant.values(), gaps(plant)) == ([0, 3], 1)
+
+
+def test_compaction_is_no_gap(plant, kafka, admin):
+    plant.topic += "-compacted"
+    options = {"cleanup.policy": "compact", "max.compaction.lag.ms": "100"}
+    done(admin.create_topics([NewTopic(plant.topic, 1, config=options)]))
+    plant.configure(pulse="")
+    plant.pulses(0)
+    plant.drain()
+    plant.pulses(111111, 2)
+    plant.until(lambda: b"111111" not in stored(kafka, plant.topic))
+    plant.drain()
+    assert (plant.values(), gaps(plant)) == ([0, 2], 0)
+
+
+def test_a_topic_that_comes_late_grows_and_is_made_again_is_followed(plant, kafka, admin):
+    plant.topic += "-late"
+    plant.configure('start = "latest"', pulse="")
+    assert "Kafka has no topic" in invoke("connect", "kafka", plant.file, "--check").output
+    with plant.running() as connector:
+        plant.until_reported("Kafka has no topic")
+        kafka.make_topic(plant.topic)
+        plant.until(lambda: connector.share)
+        done(admin.create_partitions([NewPartitions(plant.topic, 2)]))
+        plant.until(lambda: len(plant.command("status")["partitions"]) == 2)
+        plant.pulses(0, partition=1)
+        plant.pulses(1)
+        plant.until_settled()
+        done(admin.delete_topics([plant.topic]))
+        plant.until(lambda: plant.topic not in admin.list_topics(timeout=60).topics)
+        kafka.make_topic(plant.topic)
+        plant.producer = Producer({"bootstrap.servers": kafka.address})
+        plant.pulses(2, 3, 4)
+        plant.until_settled()
+    assert (plant.values(), gaps(plant)) == ([0, 1, 2, 3, 4], 1)
+
+
+def test_another_group_goes_on_and_other_positions_are_refused(plant):
+    plant.pulses(0)
+    plant.drain()
+    plant.pulses(1)
+    plant.configure('group = "renamed"', pulse="")
+    with plant.running() as connector:
+        plant.until(lambda: connector.messages["recorded"])
+    plant.positions += "-new"
+    plant.client.twins.create(plant.positions)
+    plant.configure('group = "renamed"', pulse="")
+    with plant.running():
+        plant.until_reported("has recorded it before")
+    assert plant.values() == [0, 1]
+
+
+def test_a_truncated_log_stops_its_partition_until_an_operator_moves_it(plant, kafka):
+    plant.pulses(0)
+    (file,) = kafka.folder.glob(f"data/{plant.topic}-0/*.log")
+    backup = file.read_bytes()
+    plant.pulses(1, 2)
+    plant.drain()
+    kafka.kill()
+    file.write_bytes(backup)
+    kafka.start()
+    with plant.running():
+        plant.until_reported("it ends at offset 1")
+    plant.pulses(3, 4, 5)
+    with plant.running():
+        plant.until_reported("has another message")
+        plant.command("kafka", "--move", f"{plant.topic}:0=1")
+        plant.until_settled()
+    assert plant.values() == [*range(6)]
+
+
+def test_an_erasure_reaches_the_copies_of_rejected_messages(plant, kafka, monkeypatch):
+    monkeypatch.setattr(letters, "_COMPACTION_MS", 100)
+    topic = f"{plant.positions}.rejected"
+    plant.configure(pulse=PRIVATE + "\nnumeric = true")
+    plant.pulses(1, "confidential")
+    plant.pulses("stranger", key="unknown")
+    plant.pulses("nameless", key="\0")
+    with plant.running():
+        plant.until_settled()
+        assert b"confidential" in stored(kafka, topic)
+        plant.client.content.erase(plant.twin, "pulse")
+        plant.pulses(2)
+        plant.until(
+            lambda: b"confidential" not in (it := stored(kafka, topic)) and b"stranger" in it
+        )
+        plant.until_settled()
+    assert b"nameless" not in stored(kafka, topic)
+    assert plant.command("status")["rejected"] == 2
+
+
+def test_a_rejected_message_outlasts_its_original_and_a_lost_right_to_the_positions_only_delays(
+    plant, admin
+):
+    access, device = plant.client.access, f"identity:{GATEWAY}"
+    access.revoke(plant.twin, device, [Permission.WRITE])
+    plant.pulses(0)
+    with plant.running():
+        plant.until_settled()
+        done(admin.delete_records([TopicPartition(plant.topic, 0, 1)]))
+        access.drop(plant.twin, device, effect=Effect.REVOKE)
+        access.revoke(plant.positions, device, [Permission.WRITE])
+        plant.pulses(1)
+        plant.until_reported("POSITION_UNUSABLE")
+        access.drop(plant.positions, device, effect=Effect.REVOKE)
+        plant.until_settled()
+        assert plant.command("retry")["recorded"] == 1
+    assert plant.values() == [0, 1]
+
+
+def test_units_are_converted_and_a_rule_or_a_model_costs_only_the_bad_reading(plant):
+    heat = {
+        "@type": ["Telemetry", "Temperature"],
+        "name": "heat",
+        "schema": "double",
+        "unit": "degreeCelsius",
+    }
+    model = {"@context": "dtmi:dtdl:context;2", "@id": "dtmi:clinic:Oven;1", "@type": "Interface"}
+    plant.client.models.add(model | {"contents": [heat]})
+    plant.client.twins.create("oven", model=model["@id"])
+    plant.client.rules.add('rule cool for twin "oven" require telemetry.heat < 150', accept=True)
+    plant.configure(heat='unit = "degreeFahrenheit"')
+    plant.send(*({"heat": each} for each in (32, 900, "hot", 212)), key="oven")
+    plant.drain()
+    assert plant.values("heat", "oven") == pytest.approx([0, 100])
+    assert plant.command("status")["rejected"] == 2
+
+
+def login(plant, kafka, mechanism, password):
+    plant.file.with_name("password").write_text(password + "\n")
+    return f"""brokers = "{kafka.sasl_address}"
+        ca_file = "{kafka.ca_file}"
+        username = "{kafka.login[0]}"
+        password_file = "password"
+        mechanism = "{mechanism}" """
+
+
+def test_it_records_with_a_client_certificate_and_with_each_login(plant, kafka):
+    mutual = f"""brokers = "{kafka.mutual_tls_address}"
+        ca_file = "{kafka.ca_file}"
+        certificate = "{kafka.client_certificate}"
+        key = "{kafka.client_key}" """
+    logins = [login(plant, kafka, each, kafka.login[1]) for each in ("PLAIN", *kafka.SCRAM)]
+    for value, cluster in enumerate([mutual, *logins]):
+        plant.configure(cluster, pulse="")
+        plant.pulses(value)
+        plant.drain()
+    assert plant.values() == [0, 1, 2, 3]
+
+
+def test_a_wrong_password_or_certificate_ends_the_start_and_no_secret_is_printed(plant, kafka):
+    for cluster, cause in (
+        (login(plant, kafka, "PLAIN", "hunter2"), "Invalid username or password"),
+        (f'brokers = "{kafka.ssl_address}"', "certificate verify failed"),
+        (f'brokers = "{kafka.mutual_tls_address}"\nca_file = "{kafka.ca_file}"', "certificate"),
+    ):
+        plant.configure(cluster, pulse="")
+        command = [sys.executable, "-m", "twinledger.cli", "connect", "kafka", plant.file]
+        ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        assert ended.returncode == 1
+        assert "KAFKA_REFUSED" in ended.stderr
+        assert cause in ended.stderr
+        assert "hunter2" not in ended.stdout + ended.stderr

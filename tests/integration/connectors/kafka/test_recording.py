@@ -1,0 +1,119 @@
+"""Each reading is recorded once, wherever a connector is interrupted."""
+
+import asyncio
+from itertools import count
+
+import pytest
+
+from tests.support.cli.commands import invoke
+from tests.support.connectors.kafka import GATEWAY, PRIVATE, Plant
+from twinledger import testing
+from twinledger.client import Permission, Role, operations
+from twinledger.connectors.kafka.positions import Outdated, Partition, Position, Positions
+
+BOTH_KAFKAS = pytest.mark.parametrize(
+    "kafka", ["mock", pytest.param("real", marks=pytest.mark.full)], indirect=True
+)
+
+
+@BOTH_KAFKAS
+def test_a_device_records_public_series_under_protocol_2_and_retries_the_rest(kafka, tmp_path):
+    with testing.TestLedger(["clinic"]) as site:
+        site.admit(GATEWAY, Role.DEVICE)
+        plant = Plant(site, kafka, tmp_path)
+        plant.configure(
+            pulse="", heat='value_at = "haet"', mode='property = "mode"\noptional = true'
+        )
+        plant.send({"pulse": 1, "heat": 36.5, "mode": "on"}, None, b"{broken")
+        plant.send({"pulse": 2, "heat": 37.5}, key="late", partition=1)
+        plant.drain()
+        status = plant.command("status")
+        assert status["rejected"] == 3
+        assert {it["code"] for it in status["rejections"]} == {
+            "PAYLOAD_UNREADABLE",
+            "TWIN_NOT_FOUND",
+        }
+        assert plant.client.twins.get(plant.twin).reported == {"mode": "on"}
+
+        plant.client.twins.create("late")
+        plant.configure(heat="", pulse="")
+        assert plant.command("retry") == {"recorded": 2, "rejected": 1, "empty": 0, "lost": 0}
+        assert plant.command("retry")["recorded"] == 0
+        assert (plant.values(), plant.values("heat"), plant.values(twin="late")) == (
+            [1],
+            [36.5],
+            [2],
+        )
+        assert f"{plant.topic}:0@2" in invoke("connect", "status", "--config", plant.file).output
+        assert "read 2 of 3" in (done := invoke("connect", "kafka", plant.file, "--check")).output
+        assert done.exit_code == 0, done.output
+
+
+@BOTH_KAFKAS
+def test_a_fresh_start_before_and_after_every_transaction_neither_loses_nor_doubles(
+    plant, monkeypatch, caplog
+):
+    commit, calls = Positions.commit, count()
+
+    async def interrupted(*arguments):
+        if next(calls) % 2:
+            await commit(*arguments)
+        connector.failures = 0
+        raise Outdated("interrupted")
+
+    plant.configure(pulse=PRIVATE + "\nnumeric = true", heat="")
+    for n in range(6):
+        plant.send({"pulse": n, "heat": n}, days_ago=n % 2, partition=n // 4)
+    plant.send({"pulse": "secret", "heat": 6})
+    plant.send({"pulse": 7, "heat": "x" * 5000}, key=(late := f"{plant.twin}-late"))
+    with monkeypatch.context() as patch:
+        patch.setattr(Positions, "commit", interrupted)
+        with plant.running() as connector:
+            plant.until_settled()
+    assert (plant.values(), plant.values("heat")) == ([*range(6)], [*range(7)])
+    assert (status := plant.command("status"))["rejected"] == 2
+    assert "secret" not in f"{status} {plant.problems} {caplog.text}"
+
+    plant.client.twins.create(late)
+    plant.configure(pulse="")
+    assert plant.command("retry")["recorded"] == 0, "forgotten readers must publish nothing"
+    plant.configure(pulse=PRIVATE + "\nnumeric = true")
+    assert plant.command("retry")["recorded"] == 1
+    assert plant.values(twin=late) == [7]
+    assert not plant.client.twins.get(late).series
+
+
+def test_the_ledger_refuses_a_stale_writer_but_not_the_writer_of_another_partition(site, plant):
+    first, second = Partition("t", 0), Partition("t", 1)
+    start, later = Position("c", "t", ((0, 0),)), Position("c", "t", ((1, 0),))
+    sample = [operations.record(plant.twin, {"pulse": [(site.now, 1)]})]
+
+    async def race():
+        async with site.connect(GATEWAY) as ledger:
+            for moves, readings in (
+                ({first: start}, []),
+                ({second: start}, []),
+                ({first: later}, sample),
+            ):
+                winner, stale = [await Positions.read(ledger, plant.positions) for _ in range(2)]
+                await winner.commit(readings, moves)
+                with pytest.raises(Outdated):
+                    await stale.commit(readings, moves)
+            await stale.move({second: later})
+            assert (await Positions.read(ledger, plant.positions)).of == {
+                first: later,
+                second: later,
+            }
+
+    asyncio.run(race())
+    assert plant.values() == [1]
+
+
+def test_positions_in_a_missing_twin_or_in_another_members_are_refused_at_the_start(site, plant):
+    plant.positions = "squatted"
+    plant.configure(pulse="")
+    assert "twin create squatted" in invoke("connect", "kafka", plant.file).stderr
+    other = site.client("insurer/admin")
+    other.twins.create("squatted")
+    other.access.grant("squatted", "everyone", [Permission.READ, Permission.WRITE])
+    assert "another member's" in invoke("connect", "kafka", plant.file).stderr
