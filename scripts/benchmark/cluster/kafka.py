@@ -117,7 +117,7 @@ async def _run(folder: Path, address: str, messages: int, series: int) -> None:
         rate = messages / (time.perf_counter() - started)
         cpu_us = (sum(process.cpu_times()[:2]) - cpu_seconds) / messages * 1e6
         click.echo(
-            "| messages a second | CPU of one in the connector, us | its memory, MB |\n|--:|--:|--:|"
+            "| messages a second | CPU of one in the connector, us | memory, MB |\n|--:|--:|--:|"
         )
         click.echo(f"| {rate:,.0f} | {cpu_us:,.1f} | {process.memory_info().rss / 1e6:,.0f} |")
 

@@ -18,6 +18,7 @@ from tests.support.cli.commands import invoke
 from tests.support.cli.running import json_of
 from twinledger import testing
 from twinledger.connectors.kafka.clients import Cluster, Topic
+from twinledger.connectors.kafka.positions import decoded
 from twinledger.connectors.kafka.running import Connector
 from twinledger.connectors.kafka.settings import load
 
@@ -117,7 +118,15 @@ class Plant:
         self.until(lambda: any(text in str(each) for each in self.problems))
 
     def until_settled(self) -> None:
-        self.until(lambda: not any(it["waiting"] for it in self.command("status")["partitions"]))
+        partitions = self.command("status")["partitions"]
+        ends = {
+            it["partition"]: it["position"] + it["waiting"] for it in partitions if it["waiting"]
+        }
+        self.until(lambda: ends.items() <= self.offsets().items())
+
+    def offsets(self) -> dict[str, int]:
+        values = self.client.twins.get(self.positions).reported.values()
+        return {str(it): at.offset for it, at in (decoded(v) for v in values if v.startswith("{"))}
 
     @contextmanager
     def running(self) -> Iterator[Connector]:

@@ -3,6 +3,7 @@
 A letter without the copy takes the key of each, and Kafka's compaction then removes the first.
 """
 
+import time
 from contextlib import aclosing
 
 from twinledger.client import Ledger
@@ -25,6 +26,8 @@ class Eraser:
         """The offset of each series' latest copy."""
         self._gone: dict[Series, list[range]] = {}
         self._end = 0
+        self._replaced_ms: tuple[int, int] | None = None
+        """The times of the first and the last replacement that may be in the open segment."""
 
     async def sweep(self) -> int:
         """Returns the number of copies that it has replaced."""
@@ -37,6 +40,10 @@ class Eraser:
             async for record, (note, _) in letters:
                 if note.has_copy:
                     self._latest.update((span[:2], record.offset) for span in note.spans)
+                if note.erased:
+                    first_ms = self._replaced_ms[0] if self._replaced_ms else record.time_ms
+                    self._replaced_ms = first_ms, record.time_ms
+        await self._close_segment()
         if self._latest:
             await self._terms.refresh(by_twin(self._latest))
         gone = gone_periods(self._terms, self._latest)
@@ -44,6 +51,15 @@ class Eraser:
         count = await self._replace(new if is_known else log, gone) if gone else 0
         self._gone, self._end = gone, log.stop
         return count
+
+    async def _close_segment(self) -> None:
+        """Kafka compacts no open segment, and closes an old one only for a further record."""
+        if self._replaced_ms:
+            first_ms, last_ms = self._replaced_ms
+            due_ms = time.time_ns() // 10**6 - await self._letters.compaction_ms()
+            if first_ms < due_ms:
+                await self._cluster.write([Message(*self._letters.partition, 0, 0, b"-", b"", [])])
+                self._replaced_ms = None if last_ms < due_ms else (last_ms, last_ms)
 
     async def _replace(self, offsets: range, gone: dict[Series, list[range]]) -> int:
         replacements: dict[bytes | None, Message] = {}

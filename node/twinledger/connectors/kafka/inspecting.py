@@ -155,7 +155,7 @@ async def _check_letters(letters: Letters) -> str:
     if not await letters.exists():
         await letters.create(is_trial=True)
         return "will be created for rejected messages"
-    if await letters.can_erase():
+    if await letters.compaction_ms():
         return "takes rejected messages"
     return "takes rejected messages, but no copy of one that may be private: it is not compacted"
 

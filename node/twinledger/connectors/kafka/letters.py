@@ -96,11 +96,12 @@ class Letters:
             }
             await self._cluster.create(self.partition.topic, options, is_trial=is_trial)
 
-    async def can_erase(self) -> bool:
-        """Returns whether Kafka soon destroys a letter that another has replaced."""
+    async def compaction_ms(self) -> int:
+        """Returns how soon Kafka destroys a letter that another has replaced; 0 if not soon."""
         options = await self._cluster.options_of(self.partition.topic)
-        is_soon = 0 < int(options.get("max.compaction.lag.ms") or 0) <= _COMPACTION_MS_MAX
-        return is_soon and "compact" in options.get("cleanup.policy", "")
+        lag_ms = int(options.get("max.compaction.lag.ms") or 0)
+        is_soon = lag_ms <= _COMPACTION_MS_MAX and "compact" in options.get("cleanup.policy", "")
+        return lag_ms if is_soon else 0
 
     async def log(self) -> range:
         """Returns the offsets that Kafka has."""
@@ -115,7 +116,7 @@ class Letters:
     ) -> str:
         """Writes a bundle and returns its name. It copies nothing that an erasure would miss."""
         may_be_private |= any(each.note.private for each in letters)
-        can_erase = may_be_private and await self.can_erase()
+        can_erase = may_be_private and await self.compaction_ms() > 0
         bundle, records = secrets.token_hex(8), []
         for number, (note, message) in enumerate(letters):
             note.bundle, note.previous = bundle, positions.of[source].letters

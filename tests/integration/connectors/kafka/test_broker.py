@@ -47,7 +47,7 @@ def test_only_committed_messages_count_and_deleted_markers_are_no_gap(plant, kaf
             plant.producer.begin_transaction()
             plant.pulses(value)
             (plant.producer.abort_transaction if value % 2 else plant.producer.commit_transaction)()
-        plant.until(lambda: plant.command("status")["partitions"][0]["position"] == 8)
+        plant.until(lambda: plant.offsets().get(f"{plant.topic}:0") == 8)
     done(admin.delete_records([TopicPartition(plant.topic, 0, 8)]))
     assert (plant.values(), gaps(plant), plant.problems) == ([0, 2], 0, [])
 
@@ -76,6 +76,8 @@ def test_compaction_is_no_gap(plant, kafka, admin):
     plant.pulses(0)
     plant.drain()
     plant.pulses(111111, 2)
+    plant.now_ms += 1000  # so that the tombstone closes the segment
+    plant.send(None, key="another")
     plant.until(lambda: b"111111" not in stored(kafka, plant.topic))
     plant.drain()
     assert (plant.values(), gaps(plant)) == ([0, 2], 0)
