@@ -77,10 +77,11 @@ class Plant:
         for twin in twins:
             proof = self.mirror.folder.parent / "totals.proof"
             words = "twin", "totals", twin, "flow", "--from", DAYS[0], "--to", DAYS[1], "--json"
-            totals = json.loads(self.user.attempt(*words, "--proof", proof).stdout)
+            totals = json.loads(self.user.attempt(*words).stdout)["totals"][0]
+            self.user.type(*words, "--proof", proof)
             self.user.type("verify", proof, "--chain-id", self.layout.profile.chain_id.hex())
             proof.unlink()
-            result[twin] = totals["totals"]["count"], totals["totals"]["sum"]
+            result[twin] = totals["count"], totals["sum"]
         return result
 
 

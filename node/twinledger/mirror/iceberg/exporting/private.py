@@ -68,7 +68,7 @@ class PrivateExport:
             if plan.stale and time.monotonic() > end_s:
                 draft.commit(min(height, plan.height), plan.notes)
                 end_s = time.monotonic() + TURN_SECONDS
-            self._export_day(draft, (plan.stale or plan.lacking).pop(), plan.first_days)
+            plan = self._export_day(draft, (plan.stale or plan.lacking).pop(), plan)
         height = min(height, plan.height) if plan.lacking else plan.height
         draft.commit(height, plan.notes, forgets=purges)
         if purges:
@@ -125,8 +125,11 @@ class PrivateExport:
         self._empty_runs &= every
         return plan
 
-    def _export_day(self, draft: Draft, day: int, first_days: dict[str, int]) -> None:
-        """Gives a day the files of one moment. The largest go first, as they change least."""
+    def _export_day(self, draft: Draft, day: int, plan: _Plan) -> _Plan:
+        """Gives a day the files of one moment. The largest go first, as they change least.
+
+        Returns the plan, with a lower height if the own lake is now taking samples in again.
+        """
         runs = defaultdict[str, list[LakeFile]](list)
         damaged = {each.run for each in draft.days[day] if each.damaged}
         for file in draft.days[day]:
@@ -136,7 +139,8 @@ class PrivateExport:
         while rows_left != 0:
             encoded = list[tuple[LakeFile, bytes]]()
             with self._rows() as rows:
-                wanted = rows.sources(day, first_days, self._secret)
+                wanted = rows.sources(day, plan.first_days, self._secret)
+                height = min(plan.height, rows.manifest.head.height)
                 due = sorted(wanted.keys() - runs.keys(), key=lambda run: wanted[run].file.rows)
                 while due and not _is_full(encoded):
                     source = wanted[run := due.pop()]
@@ -150,6 +154,7 @@ class PrivateExport:
                 raise LedgerError(Code.LAKE_UNAVAILABLE, "it is slower than the samples arrive")
         self._empty_runs.update(run for run in wanted if not runs[run])
         draft.days[day] = [file for run in wanted for file in runs[run]]
+        return plan._replace(height=height)
 
 
 def _is_full(encoded: list[tuple[LakeFile, bytes]]) -> bool:
