@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import nacl.bindings
+import nacl.pwhash
 import pytest
 from hypothesis import given, settings, strategies
 from hypothesis.internal.conjecture import providers
@@ -65,6 +66,8 @@ def pytest_configure(config: pytest.Config) -> None:
     # Thousands of tests check the same few keys, and the answer depends only on the key.
     is_point = nacl.bindings.crypto_core_ed25519_is_valid_point
     nacl.bindings.crypto_core_ed25519_is_valid_point = lru_cache(256)(is_point)
+    # The same holds for the key that a passphrase and a salt give, which takes most of a second.
+    nacl.pwhash.argon2id.kdf = lru_cache(64)(nacl.pwhash.argon2id.kdf)
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE", "TWINLEDGER_DEVNET"):

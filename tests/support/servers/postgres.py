@@ -16,6 +16,7 @@ import pytest
 
 PASSWORD = "correct-horse"
 _DEADLINE_S = 120
+_SETTINGS = ("fsync=off", "shared_buffers=32MB")
 
 
 def find_programs() -> Path | None:
@@ -36,7 +37,7 @@ class Postgres:
         from twinledger.devnet.creation import free_ports
 
         self._programs = programs
-        self._settings = settings or ("fsync=off", "shared_buffers=32MB")
+        self._settings = settings or _SETTINGS
         # Not pytest's folder: the server refuses to run as root, and another user cannot enter it.
         self._folder = Path(tempfile.mkdtemp(prefix="twinledger-postgres-"))
         self._as_user: list[str] = []
@@ -161,12 +162,15 @@ def pgbouncer(server: Postgres, *settings: str) -> Iterator[str]:
 
 
 @pytest.fixture(scope="session")
-def postgres() -> Iterator[Postgres]:
+def postgres(pytestconfig: pytest.Config) -> Iterator[Postgres]:
     """The session's server. A test that kills it must start it again."""
     programs = find_programs()
     if programs is None:
         pytest.skip("PostgreSQL is not installed: sudo apt-get install postgresql")
-    server = Postgres(programs)
+    # Autovacuum visits each database once a minute, also long after its test. Only the long tests
+    # use a database for that long.
+    autovacuum = "on" if pytestconfig.getoption("--full") else "off"
+    server = Postgres(programs, *_SETTINGS, f"autovacuum={autovacuum}")
     yield server
     server.close()
 

@@ -107,23 +107,23 @@ def test_every_test_that_the_page_of_faults_cites_exists() -> None:
     assert set(cited) - {file.stem for file in (ROOT / "tests").rglob("test_*.py")} == set()
 
 
-@pytest.fixture(scope="module")
-def defined() -> set[str]:
-    """The names of all classes and of their methods."""
+def defined(wanted: set[str]) -> set[str]:
+    """Returns the classes and their methods in the files that may define one of these names."""
+    heading = re.compile(rf"class ({'|'.join(each.partition('.')[0] for each in wanted)})\b")
     files = [file for root in SOURCES[1:] for file in root.rglob("*.py*") if file.suffix != ".pyc"]
     return {
         named
         for file in files
-        for node in ast.parse(file.read_text()).body
+        if heading.search(source := file.read_text())
+        for node in ast.parse(source).body
         if isinstance(node, ast.ClassDef)
         for named in (node.name, *(f"{node.name}.{getattr(m, 'name', '')}" for m in node.body))
     }
 
 
 @pytest.mark.parametrize("name", ["README.md", "extending.md"])
-def test_every_class_and_method_that_the_architecture_names_exists(
-    name: str, defined: set[str]
-) -> None:
+def test_every_class_and_method_that_the_architecture_names_exists(name: str) -> None:
     text = (DOCS / "architecture" / name).read_text()
     named = set(re.findall(r"`([A-Z][a-z]\w*(?:\.\w+)?)`", text))
-    assert named - defined == named & {"Submit", "ForwardTransactions", "Prove", "Operation.kind"}
+    of_the_wire = {"Submit", "ForwardTransactions", "Prove", "Operation.kind"}
+    assert named - defined(named) == named & of_the_wire

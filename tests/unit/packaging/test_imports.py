@@ -20,9 +20,17 @@ def python_files() -> Iterator[Path]:
             yield script
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yields the statements at any depth. `ast.walk` would spend its time on expressions."""
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
 def imported_files(file: Path, source: str) -> Iterator[Path]:
     """Yields the files under tests/ that a source imports, also relatively or in a function."""
-    for node in ast.walk(ast.parse(source)):
+    for node in statements(ast.parse(source)):
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
@@ -61,6 +69,10 @@ def test_files_import_no_test_and_no_module_of_another_folder() -> None:
         ("tests/unit/packaging/a.py", "def f():\n from .test_imports import ROOT", False),
         ("scripts/a.py", "import tests.unit.packaging.test_imports", False),
         ("scripts/a.py", "import tests.sim.edits", False),
+        ("scripts/a.py", "try: pass\nexcept E: import tests.sim.edits", False),
+        ("scripts/a.py", "try: pass\nfinally: import tests.sim.edits", False),
+        ("scripts/a.py", "if a: pass\nelse: import tests.sim.edits", False),
+        ("scripts/a.py", "match a:\n case 1: import tests.sim.edits", False),
         ("tests/unit/a.py", "from ..sim import edits", False),
         ("tests/support/a.py", "from tests.sim.edits import edit", False),
         ("tests/a.py", "from tests.sim.edits import edit", False),
