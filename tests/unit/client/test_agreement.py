@@ -127,6 +127,7 @@ async def test_members_govern_before_anything_was_ever_certified(nodes, monkeypa
 
 
 @looped
+@pytest.mark.slow
 async def test_a_height_that_one_node_made_up_keeps_nobody_from_governing(
     nodes, monkeypatch
 ) -> None:

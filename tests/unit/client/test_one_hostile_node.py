@@ -197,6 +197,7 @@ class Boasting(FakeNode):
 
 @pytest.mark.parametrize("read", [watch, blocks])
 @looped
+@pytest.mark.slow
 async def test_a_stream_that_one_node_keeps_silent_goes_on_at_the_next(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch, read: Callable[[Ledger], Any]
 ) -> None:
@@ -211,6 +212,7 @@ async def test_a_stream_that_one_node_keeps_silent_goes_on_at_the_next(
 
 @pytest.mark.parametrize("read", [watch, blocks])
 @looped
+@pytest.mark.slow
 async def test_a_quiet_stream_does_not_confirm_another_nodes_refusal(
     nodes: Nodes, identity: Identity, monkeypatch: pytest.MonkeyPatch, read: Callable[[Ledger], Any]
 ) -> None:

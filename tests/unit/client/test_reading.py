@@ -46,6 +46,7 @@ async def test_a_history_waits_for_a_node_that_lags(nodes: Nodes, identity: Iden
 
 
 @looped
+@pytest.mark.slow
 async def test_no_read_goes_behind_a_write_while_nobody_leads(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:

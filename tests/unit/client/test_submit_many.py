@@ -227,6 +227,7 @@ async def test_a_failure_of_one_transaction_does_not_affect_the_others(
 
 
 @looped
+@pytest.mark.slow
 async def test_another_node_is_asked_about_many_rejections_in_few_messages(
     nodes: Nodes, identity: Identity
 ) -> None:

@@ -171,6 +171,7 @@ class Leaderless(FakeNode):
 
 
 @looped
+@pytest.mark.slow
 async def test_a_transaction_that_another_call_is_still_sending_is_not_reported_as_refused(
     identity: Identity,
 ) -> None:

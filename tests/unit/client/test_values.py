@@ -56,6 +56,7 @@ def test_a_value_comes_back_from_the_wire_as_it_was(value: Any) -> None:
 
 
 @given(VALUES)
+@pytest.mark.slow
 def test_a_value_comes_back_from_json_as_it_was(value: Any) -> None:
     text = json.dumps(value_to_json(value), allow_nan=False)
     assert same(value_from_json(parse(text)), value)

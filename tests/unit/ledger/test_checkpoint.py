@@ -39,6 +39,7 @@ def test_a_head_that_was_written_is_read_back(size: int, root: bytes):
 
 
 @given(st.text(st.characters(codec="utf-8"), max_size=60))
+@pytest.mark.slow
 def test_whatever_is_read_is_written_back_the_same_or_refused(text: str):
     with only_refused(Code.MALFORMED):
         assert Checkpoint.decode(text.encode()).encode() == text.encode()

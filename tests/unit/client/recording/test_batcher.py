@@ -126,6 +126,7 @@ async def test_an_invalid_sample_is_refused_to_its_caller_alone(
 
 
 @looped
+@pytest.mark.slow
 async def test_a_rejected_twin_or_sample_does_not_take_others_with_it(
     node: FakeNode, chain: RecordingLedger
 ) -> None:
@@ -146,6 +147,7 @@ async def test_a_rejected_twin_or_sample_does_not_take_others_with_it(
 
 
 @looped
+@pytest.mark.slow
 async def test_a_series_that_is_rejected_throughout_costs_few_transactions(
     node: FakeNode, chain: RecordingLedger
 ) -> None:

@@ -52,6 +52,7 @@ def test_transactions_stay_within_the_lowest_limits(lowered: str) -> None:
 
 
 @looped
+@pytest.mark.slow
 async def test_samples_arrive_once_and_in_order_although_answers_are_lost(
     node: FakeNode, chain: RecordingLedger
 ) -> None:

@@ -73,6 +73,7 @@ def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres)
             dashboard.execute("DELETE FROM sample_rows")
 
 
+@pytest.mark.slow
 def test_the_program_for_pandas_runs_beside_the_writer(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     with opened("mirror/mirror.sqlite") as (_, writer):

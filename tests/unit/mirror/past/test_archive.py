@@ -91,6 +91,7 @@ def compare(url, world, seed):
                 )
 
 
+@pytest.mark.slow
 def test_the_claims_of_every_height_equal_a_nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(buckets, "_CHANGES_AT_ONCE", 7)
     monkeypatch.setattr(buckets, "_LEVELS", 2)  # so that buckets hold several leaves

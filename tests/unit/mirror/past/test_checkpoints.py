@@ -142,6 +142,7 @@ def store_as_1_1_0(url, monkeypatch, until):
 
 
 @both
+@pytest.mark.slow
 def test_every_height_is_proven_although_most_totals_have_no_row(database_url, caplog):  # noqa: F811
     with archived(database_url, plant()) as mirror:
         follow(mirror)
@@ -167,6 +168,7 @@ def test_a_proof_does_not_read_the_hours_that_are_over(url):
         assert keys_read(mirror, plant().size - 1) < len(in_state_tree(plant().states[-1])) / 2
 
 
+@pytest.mark.slow
 def test_blocks_are_stored_and_proven_while_their_trees_wait(url, caplog):
     last = plant().size - 1
     with archived(url, plant()) as mirror:
@@ -196,6 +198,7 @@ def test_hours_that_are_written_once_and_deleted_keys_reach_the_tree(url, caplog
             compare(mirror, caplog, [height])
 
 
+@pytest.mark.slow
 def test_a_replay_may_close_the_gap_before_an_unfinished_tree(url, caplog):
     world, last = plant(), plant().size - 1
     with archived(url, world) as mirror:
@@ -211,6 +214,7 @@ def test_a_replay_may_close_the_gap_before_an_unfinished_tree(url, caplog):
 
 @both
 @pytest.mark.parametrize("event", ["restart", "failure", "cut"])
+@pytest.mark.slow
 def test_an_unfinished_tree_leaves_no_trace(database_url, monkeypatch, caplog, event):  # noqa: F811
     def fail(*_):
         raise LedgerError(Code.DISK_FULL)
@@ -244,6 +248,7 @@ def test_an_unfinished_tree_leaves_no_trace(database_url, monkeypatch, caplog, e
 
 
 @both
+@pytest.mark.slow
 def test_cuts_copies_and_replays_between_checkpoints_keep_every_height(database_url, caplog):  # noqa: F811
     world, size = plant(), plant().size
     with archived(database_url, world) as mirror:
@@ -262,6 +267,7 @@ def test_cuts_copies_and_replays_between_checkpoints_keep_every_height(database_
 
 
 @both
+@pytest.mark.slow
 def test_rows_of_1_1_0_stay_until_a_compaction_which_may_be_interrupted(
     database_url,  # noqa: F811
     monkeypatch,
@@ -308,6 +314,7 @@ def test_a_compaction_keeps_the_rows_that_damaged_samples_do_not_give(url, monke
         "UPDATE version_checkpoints SET pending = x'00'",
     ],
 )
+@pytest.mark.slow
 def test_a_damaged_tree_only_slows_a_proof_until_it_is_replaced(url, caplog, statement):
     last = plant().size - 1
     with archived(url, plant()) as mirror:
@@ -351,6 +358,7 @@ def test_a_check_finds_what_spoils_derived_versions_and_a_replay_mends_it(url, c
         compare(mirror, caplog)
 
 
+@pytest.mark.slow
 def test_new_trees_keep_the_totals_of_a_checkpoint_that_follows_a_damaged_one(url, caplog):
     query = "SELECT height, passing FROM version_checkpoints WHERE height > 12 ORDER BY height"
     with archived(url, plant()) as mirror:

@@ -109,6 +109,7 @@ def test_the_rules_in_sql_decide_as_the_nodes_code_does_after_any_operations(dat
     assert {*+seen} == {"granted", "revoked", "inherited", "guarded"}
 
 
+@pytest.mark.slow
 def test_a_small_fleet_is_listed_without_looking_at_the_owners_other_twins(tmp_path):
     with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
         begin(mirrored)

@@ -23,6 +23,7 @@ def database(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
         yield result
 
 
+@pytest.mark.slow
 def test_no_list_of_the_benchmark_looks_at_every_twin(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ):

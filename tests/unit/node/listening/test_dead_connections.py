@@ -51,6 +51,7 @@ class Proxy:
 
 
 @looped
+@pytest.mark.slow
 async def test_a_silent_stream_ends_at_both_ends(monkeypatch: pytest.MonkeyPatch):
     shorten_pings(channels, monkeypatch)
     shorten_pings(ports, monkeypatch)
