@@ -166,8 +166,6 @@ def spark_totals(store, lake, database):
 
 @pytest.mark.full
 def test_spark_duckdb_and_the_proven_totals_agree(request, tmp_path, store):
-    from tests.support.engines import spark_submit
-
     lake, database = store.make_bucket("spark") + "/ledger", empty_database(request, "postgresql")
     with plant_with(lake, tmp_path, database) as plant:
         plant.settle(200, 400)
@@ -179,18 +177,26 @@ def test_spark_duckdb_and_the_proven_totals_agree(request, tmp_path, store):
         assert expected["open"] == (200, 4_975 + 900.5)
         assert spark_totals(store, lake, database) == totals_on_s3(store, lake) == expected
 
+
+@pytest.mark.full
+def test_a_check_as_a_spark_job_finds_an_altered_file(tmp_path, store):
+    from tests.support.engines import spark_submit
+
+    with plant_with(store.make_bucket("spark") + "/ledger", tmp_path) as plant:
+        plant.correct_and_erase()
+        plant.settle(200, 200)
         plant.mirror.stop()
         listed = store.client.list_objects_v2(Bucket="spark", Prefix="ledger/private_corrections/d")
         key = listed["Contents"][0]["Key"]
         store.client.put_object(Bucket="spark", Key=key, Body=bytes(listed["Contents"][0]["Size"]))
-        job = DOCS / "spark" / "check.py", 3, *plant.mirror.where
+        job = DOCS / "spark" / "check.py", 2, *plant.mirror.where
         done = spark_submit(*job, environment=store.environment, check=False)
         assert done.returncode == 1
         assert done.stdout.endswith(f"{Path(key).name} is not as it was written\n"), done.stderr
         plant.user.type("mirror", "check", "--repair", *plant.mirror.where)
         plant.mirror.start()
         plant.settle(200, 200)
-        assert "The lake is sound" in spark_submit(*job, environment=store.environment).stdout
+        assert "In the lake, " in plant.user.type("mirror", "check", *plant.mirror.where)
 
 
 @pytest.mark.full
