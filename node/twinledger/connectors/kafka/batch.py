@@ -99,7 +99,11 @@ class Batch:
     def add(self, record: Message, letter: Letter | None = None) -> None:
         """Takes a partition's next record. That of a letter stands for the message within."""
         offset, first_id = record.offset, len(self._entries)
-        stretch = self.reach(record[:2], offset + 1)
+        stretch = self._stretches.get(record[:2])
+        if stretch and stretch.end == offset:
+            stretch.end += 1
+        else:
+            stretch = self.reach(record[:2], offset + 1)
         stretch.last, mask = record, stretch.start.mask_at(offset)
         earlier, message = letter or (None, record)
         items = [] if mask == ALL else self._mapper.items(message, first_id)

@@ -1,6 +1,7 @@
 """Turns a message into rows. With the same mappings, it always has the same ones in one order."""
 
 import hashlib
+import json
 from collections import Counter
 from collections.abc import Sequence
 from functools import lru_cache
@@ -8,7 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.internal.writing import Privacy, sample_of
 from twinledger.connectors.kafka.settings import PART, Settings, TopicMapping
-from twinledger.connectors.mapping.clocks import Clocks, Series
+from twinledger.connectors.mapping.clocks import JUMP_US, Clocks, Series
 from twinledger.connectors.mapping.payloads import (
     content_of,
     entries_of,
@@ -16,17 +17,24 @@ from twinledger.connectors.mapping.payloads import (
     looks_like_code,
     measurement_of,
     part_at,
+    time_of,
     unreadable,
 )
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Reading, Row, privacy_of
+from twinledger.inputs.times import UNITS_NS
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import unique_keys
 
 _READINGS_MAX: Final = 10_000
 _PART_LENGTH_MAX: Final = 1000
 _ABSENCES_MAX: Final = 1000
 """How many messages may lack an optional value before its first one."""
+_FLAT_BYTES_MAX: Final = 640
+"""So short a payload has no number that is too long for the general path."""
+_KNOWN_MAX: Final = 200_000
+_decode_json: Final = json.JSONDecoder(object_pairs_hook=unique_keys).raw_decode
 _QUOTING: Final = (
     Code.BAD_VALUE,
     Code.NOT_FINITE,
@@ -54,6 +62,7 @@ class Route:
     Attributes:
         rank: How many earlier mappings of its topic have the same templates.
         absences: The messages without its value; -1 once there has been one.
+        is_flat: Whether it makes one sample from the key and the outermost fields of an object.
     """
 
     def __init__(self, mapping: TopicMapping, usual: Privacy | None, rank: int) -> None:
@@ -64,6 +73,27 @@ class Route:
         example = Reading("any", "any", 0, 0, readers=mapping.readers, keep=mapping.keep)
         self.privacy = privacy_of(example, usual)
         self._twin, self._name = PART.split(mapping.twin), PART.split(self.name)
+        parts = [it.partition(".") for it in (*self._twin[1::2], *self._name[1::2])]
+        self.fields = [path for kind, _, path in parts if kind == "field"]
+        self.value_at, self.time_at, self.unit = (
+            mapping.value_at,
+            mapping.time_at,
+            mapping.unit or "",
+        )
+        self.unit_ns = UNITS_NS[mapping.time_unit] if mapping.time_unit else 0
+        self.is_flat = bool(mapping.series and mapping.value_at) and not (
+            any(
+                (
+                    mapping.each_at,
+                    mapping.text,
+                    mapping.unit_at,
+                    mapping.time_zone,
+                    mapping.optional,
+                )
+            )
+            or any(kind == "header" for kind, _, _ in parts)
+            or "." in f"{self.value_at}{self.time_at}{self.fields}"
+        )
 
     def series_of(self, message: Message, content: Any, entry: Any) -> Series:
         """Fills in its templates."""
@@ -103,9 +133,62 @@ class Mapper:
             ranks[templates] += 1
         self.digests = {it: _digest([r.mapping for r in own]) for it, own in self.routes.items()}
         self.digests[settings.rejected_topic] = _digest(settings.readings)
+        self._flat = {it: own for it, own in self.routes.items() if all(r.is_flat for r in own)}
+        self._known: dict[tuple[object, ...], list[Any]] = {}
+        """The stored names and the latest time of a series, by a flat route and its parts."""
 
     def items(self, message: Message, first_id: int) -> list[Item]:
         """Returns a message's readings. Each row's id is its index, counted from `first_id`."""
+        return self._flat_items(message, first_id) or self._any_items(message, first_id)
+
+    def _flat_items(self, message: Message, first_id: int) -> list[Item] | None:
+        """Does what `_any_items` does, faster, for a sound object of numbers; else returns None."""
+        topic, _, _, time_ms, key, payload, _ = message
+        if not ((routes := self._flat.get(topic)) and payload and len(payload) <= _FLAT_BYTES_MAX):
+            return None
+        items: list[Item] = []
+        try:
+            content, end = _decode_json(text := payload.decode().strip())
+            for route in routes if end == len(text) else ():
+                parts: tuple[object, ...] = route, key
+                for name in route.fields:
+                    parts += content[name], type(content[name])  # 1, 1.0 and true are equal
+                known = self._known.get(parts) or self._learn(route, parts, message, content)
+                if not route.time_at:
+                    time_us = time_ms * 1000
+                elif type(time := content[route.time_at]) is int:
+                    time_us = time * route.unit_ns // 1000
+                else:
+                    time_us = time_of(time, route.mapping, ("", ""), 0, self._clocks)
+                if time_us <= 0 or type(value := content[route.value_at]) not in (float, int):
+                    return None
+                time_us, value = sample_of(time_us, value)
+                if known[2] - time_us > JUMP_US and route.time_at:
+                    self._clocks.warnings.append(LedgerError(Code.CLOCK_WENT_BACK))
+                known[2], row_id = time_us, first_id + len(items)
+                row = Row("sample", known[0], known[1], time_us, encode(value), row_id, route.unit)
+                items.append((route, row, 0))
+        except (ValueError, KeyError, TypeError, RecursionError, LedgerError):
+            return None  # the general path names the reason
+        self._report_doubts(topic)
+        return items
+
+    def _learn(
+        self, route: Route, parts: tuple[object, ...], message: Message, content: Any
+    ) -> list[Any]:
+        known = [*self._names(route.series_of(message, content, content), route.unit), 0]
+        if len(self._known) >= _KNOWN_MAX:
+            self._known.clear()
+        if len(message.key or b"") <= _FLAT_BYTES_MAX:
+            self._known[parts] = known
+        return known
+
+    def _names(self, series: Series, unit: str) -> Series:
+        if (stored := _stored_names(series, unit))[0] == self._positions:
+            raise unreadable("it names the twin that holds the positions")
+        return stored
+
+    def _any_items(self, message: Message, first_id: int) -> list[Item]:
         items, contents = list[Item](), dict[bool, Any]()
         if (payload := message.value) is None:
             return items
@@ -149,9 +232,7 @@ class Mapper:
         time_us, value, unit = measurement_of(mapping, series, entry, default_us, self._clocks)
         if mapping.time_at:
             self._clocks.note(series, time_us)
-        twin, name = _stored_names(series, unit)
-        if twin == self._positions:
-            raise unreadable("it names the twin that holds the positions")
+        twin, name = self._names(series, unit)
         if route.kind is Kind.PROPERTY:
             return Reading(*series, time_us, value, route.kind, unit).row()._replace(id=row_id)
         time_us, value = sample_of(time_us, value)
@@ -196,7 +277,7 @@ def _content(payload: bytes, as_text: bool) -> Any:
     return content_of(payload, as_text=as_text)
 
 
-@lru_cache(200_000)
+@lru_cache(_KNOWN_MAX)
 def _stored_names(series: Series, unit: str) -> Series:
     return Reading(*series, 0, 0, unit=unit).row()[1:3]
 

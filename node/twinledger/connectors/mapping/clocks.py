@@ -12,7 +12,7 @@ Series = tuple[str, str]
 """A twin's id, and the name of a series or a property."""
 
 _SERIES_MAX: Final = 100_000
-_JUMP_US: Final = 600 * 10**6
+JUMP_US: Final = 600 * 10**6
 _LIVE_US: Final = 120 * 10**6
 """A time this close to its message's arrival is that of a reading that was just made."""
 
@@ -62,7 +62,7 @@ class Clocks:
         if len(self._latest_us) >= _SERIES_MAX:
             self._latest_us.popitem(last=False)
         self._latest_us[series] = time_us
-        if back_us > _JUMP_US:
+        if back_us > JUMP_US:
             detail = f"by {back_us // 60_000_000:,} minutes"
             self.warnings.append(LedgerError(Code.CLOCK_WENT_BACK, detail))
 

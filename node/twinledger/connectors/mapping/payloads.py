@@ -100,7 +100,7 @@ def measurement_of(
     time_us = arrival_us
     if mapping.time_at:
         time = part_at(entry, mapping.time_at)
-        time_us = _time_us(time, mapping, series, arrival_us, clocks)
+        time_us = time_of(time, mapping, series, arrival_us, clocks)
     unit = part_at(entry, mapping.unit_at) if mapping.unit_at else mapping.unit or ""
     if not isinstance(unit, str):
         raise unreadable(f"its unit at {mapping.unit_at} is not a text")
@@ -164,9 +164,10 @@ def _number(value: object) -> float:
     return number
 
 
-def _time_us(
+def time_of(
     time: Any, mapping: PayloadMapping, series: Series, arrival_us: int, clocks: Clocks
 ) -> int:
+    """Returns the microseconds of a time in a payload, or raises PAYLOAD_UNREADABLE."""
     try:
         if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
             if (stated := read_iso(time)).tzinfo is not None:

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.connectors.kafka import GATEWAY, PRIVATE, Plant
+from tests.support.nodes.previewing import interface
 from twinledger import testing
 from twinledger.client import Permission, Role, operations
 from twinledger.connectors.kafka.positions import Outdated, Partition, Position, Positions
@@ -84,6 +85,14 @@ def test_a_fresh_start_before_and_after_every_transaction_neither_loses_nor_doub
 
 
 def test_the_ledger_refuses_a_stale_writer_but_not_the_writer_of_another_partition(site, plant):
+    text = {"name": "text", "schema": "string"}
+    schema = {"@type": "Map", "mapKey": text | {"name": "token"}, "mapValue": text}
+    model = interface(
+        "dtmi:clinic:Positions;1", {"@type": "Property", "name": "positions", "schema": schema}
+    )
+    plant.client.models.add(model)  # as a consortium may require
+    plant.positions += "-modelled"
+    plant.client.twins.create(plant.positions, model=model["@id"])
     first, second = Partition("t", 0), Partition("t", 1)
     start, later = Position("c", "t", ((0, 0),)), Position("c", "t", ((1, 0),))
     sample = [operations.record(plant.twin, {"pulse": [(site.now, 1)]})]
