@@ -137,6 +137,11 @@ class Mapper:
         self._known: dict[tuple[object, ...], list[Any]] = {}
         """The stored names and the latest time of a series, by a flat route and its parts."""
 
+    def forget_times(self) -> None:
+        """Prepares for messages that it has seen, which would look like a clock that went back."""
+        self._clocks = Clocks()
+        self._known.clear()
+
     def items(self, message: Message, first_id: int) -> list[Item]:
         """Returns a message's readings. Each row's id is its index, counted from `first_id`."""
         return self._flat_items(message, first_id) or self._any_items(message, first_id)

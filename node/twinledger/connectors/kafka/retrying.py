@@ -92,6 +92,7 @@ class Retry:
         for error in result.stopped.values():
             raise error
         await result.commit(positions)
+        self._mapper.forget_times()
         batch = Batch(positions, self._mapper)
         async with aclosing(self._letters.waiting(positions, positions.of[own], end)) as letters:
             async for record, letter, counts in letters:

@@ -210,6 +210,7 @@ class _Connection:
     async def _follow(self, offsets: dict[Partition, int]) -> None:
         """Records batch after batch, until its share changes."""
         mapper, seconds = self._connector.mapper, self._settings.recording.max_age_seconds
+        mapper.forget_times()
         batch, due_at = Batch(self._positions, mapper), time.monotonic() + seconds
         async with aclosing(Reader(self._cluster, offsets)) as reader:
             while self._member.partitions in (None, self._share):
