@@ -64,7 +64,7 @@ class PositionsSection(LedgerSection):
 class ClusterSection(Section):
     """The brokers, and how to log in."""
 
-    brokers: Brokers = Field(min_length=1)
+    brokers: Brokers
     group: str | None = Field(default=None, min_length=1, max_length=249)
     start: Literal["earliest", "latest"] = "earliest"
     session_timeout_seconds: int = Field(default=45, ge=1, le=300)
@@ -116,7 +116,7 @@ class Settings(Section):
     recording: RecordingSection = RecordingSection()
     rejected: RejectedSection = RejectedSection()
     metrics: MetricsSection = MetricsSection()
-    readings: tuple[TopicMapping, ...] = Field(min_length=1, max_length=1000)
+    readings: tuple[TopicMapping, ...] = Field(default=(), max_length=1000)
 
     @property
     def topics(self) -> list[str]:
@@ -135,6 +135,8 @@ class Settings(Section):
 
     @model_validator(mode="after")
     def _check(self) -> Self:
+        if not (self.readings and self.cluster.brokers):
+            raise ValueError("it needs [[readings]], and a broker in cluster.brokers")
         self.recording.check_properties(self.readings)
         if self.rejected_topic in self.topics:
             raise ValueError(f"{self.rejected_topic} is the topic for rejected messages")

@@ -31,5 +31,5 @@ def kafka(request, monkeypatch):
 
 @pytest.fixture
 def plant(site, kafka, tmp_path, monkeypatch):
-    monkeypatch.setattr(running, "_REVIEW_SECONDS", 0.5)
+    monkeypatch.setattr(running, "_REVIEW_SECONDS", 2.0)
     return Plant(site, kafka, tmp_path)

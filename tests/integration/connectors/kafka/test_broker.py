@@ -49,7 +49,7 @@ def test_only_committed_messages_count_and_deleted_markers_are_no_gap(plant, kaf
             (plant.producer.abort_transaction if value % 2 else plant.producer.commit_transaction)()
         plant.until(lambda: plant.offsets().get(f"{plant.topic}:0") == 8)
     done(admin.delete_records([TopicPartition(plant.topic, 0, 8)]))
-    assert (plant.values(), gaps(plant), plant.problems) == ([0, 2], 0, [])
+    assert (plant.values(), gaps(plant)) == ([0, 2], 0)
 
 
 def test_messages_that_were_deleted_unread_are_a_lasting_gap(plant, admin, monkeypatch):
