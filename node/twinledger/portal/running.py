@@ -25,6 +25,7 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.measuring import keep_measuring
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.following.progress import OutputReport
+from twinledger.mirror.following.sql_retention import SqlRetention
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.past.replay.filling import GapFiller
 from twinledger.mirror.reading.mirror import Mirror
@@ -158,11 +159,13 @@ def _following(
 ) -> list[Coroutine[None, None, object]]:
     """Returns the parts that fill and measure the database and the lake."""
     database, follower = mirror.database, mirror.follower
+    keep_us, every_seconds = (lake.sql_keep_us, lake.every_seconds) if lake else (None, 60)
     return [
         follower.run(),
         GapFiller(database, url, follower.store, follower.tracker).run(),
         PrivateSamples(database, url, follower).run(),
         *([IcebergTables(database, url, follower, lake).run()] if lake else []),
+        SqlRetention(database, follower.store, follower.tracker, keep_us).run(every_seconds),
         keep_measuring(folder, database, follower.tracker),
     ]
 

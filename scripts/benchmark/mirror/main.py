@@ -11,12 +11,13 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import aged_plant, flood, graphs, past, questions, replay, triggers, writes
+from . import aged_plant, flood, graphs, old_samples, past, questions, replay, triggers, writes
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "replay": replay.measure,
     "questions": questions.measure,
+    "old-samples": old_samples.measure,
     "graphs": graphs.measure,
     "past": past.measure,
     "aged-plant": aged_plant.measure,

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -15,14 +15,17 @@ from sqlalchemy import func, select
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_table, spinner, wants_json
+from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
 from twinledger.files.extras import missing_extra, needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX
 from twinledger.mirror.database.lake_index import FILES, PRIVATE_SAMPLES, PUBLIC_SAMPLES, read_state
+from twinledger.mirror.database.stretches import boundary_us
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.iceberg import ownership
 from twinledger.mirror.iceberg.stores import open_store
@@ -34,16 +37,27 @@ if TYPE_CHECKING:
     from twinledger.mirror.iceberg.checking import TablesCheck
 
 
-def lake_settings(folder: Path, typed: str | None, every_seconds: int) -> "LakeSettings | None":
+def lake_settings(
+    folder: Path, typed: str | None, every_seconds: int, sql_keep: str | None = None
+) -> "LakeSettings | None":
     """Returns the settings of a mirror that keeps Iceberg tables, or None."""
     from twinledger.mirror.following.iceberg_tables import LakeSettings
 
+    keep_us = None if sql_keep is None else _days_us(sql_keep)
     if (location := ownership.chosen_location(folder, typed)) is None:
+        if keep_us:
+            raise click.UsageError("--sql-keep needs --lake, where the older samples go.")
         return None
     for library in ("pyiceberg", "botocore", "pyarrow", "duckdb"):
         if find_spec(library) is None:
             raise missing_extra("lake", ModuleNotFoundError(name=library))
-    return LakeSettings(location, every_seconds)
+    return LakeSettings(location, every_seconds, keep_us)
+
+
+def _days_us(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,4}d", text):
+        raise click.UsageError("--sql-keep takes whole days from 1d to 99999d, such as 90d.")
+    return int(text[:-1]) * DAY_US
 
 
 @exampled_command("drop-lake", example="twinledger mirror drop-lake --profile auditor.toml")
@@ -66,6 +80,8 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
                 lake = LakeLink.load(files.folder) or read_state(snapshot)
             if lake is None:
                 raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+            with spinner("Bringing back old samples"):
+                writer.return_all_samples()
             if not abandon:
                 with spinner("Deleting the tables"):
                     ownership.release(open_store(lake.location), files.folder)
@@ -140,6 +156,8 @@ class TablesStatus:
     size_bytes: int
     files: int
     damaged_files: int
+    moved_samples: int = 0
+    sql_from_us: int | None = None
 
     def warnings(self, folder: Path) -> Iterator[str]:
         """Yields what the operator should know."""
@@ -164,7 +182,9 @@ def tables_status(snapshot: Snapshot) -> TablesStatus | None:
     query = select(*samples, func.sum(FILES.size), func.count(), func.count().filter(FILES.damaged))
     figures = (int(each or 0) for each in snapshot.execute(query).one())
     heights = state.public_height, state.private_height
-    return TablesStatus(state.location, *heights, state.keeps_versions, *figures)
+    moved = int(snapshot.scalar(select(func.sum(schema.moved_days.c.samples))) or 0)
+    status = TablesStatus(state.location, *heights, state.keeps_versions, *figures)
+    return replace(status, moved_samples=moved, sql_from_us=boundary_us(snapshot))
 
 
 def tables_fields(status: TablesStatus) -> list[tuple[str, str]]:
@@ -172,8 +192,10 @@ def tables_fields(status: TablesStatus) -> list[tuple[str, str]]:
     public, private = (
         plural(it, "sample") for it in (status.public_samples, status.private_samples)
     )
+    moved = f"{plural(status.moved_samples, 'sample')} before {time_text(status.sql_from_us)}"
     return [
         ("lake", f"{status.location}, {plural(status.files, 'file')}"),
         ("public in lake", f"{public} up to block {status.public_height}"),
         ("private in lake", f"{private} up to block {status.private_height}"),
+        *([("moved from SQL", moved)] if status.sql_from_us else []),
     ]

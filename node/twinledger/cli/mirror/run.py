@@ -110,6 +110,11 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     metavar="SECONDS",
     help="How often new samples go there.",
 )
+@click.option(
+    "--sql-keep",
+    metavar="DAYS",
+    help="Let public samples older than this, such as 90d, leave the database for the lake.",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -131,6 +136,7 @@ def run(
     copy_when_behind: bool,
     lake: str | None,
     lake_every: int,
+    sql_keep: str | None,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -163,7 +169,7 @@ def run(
     from twinledger.cli.mirror.iceberg import lake_settings
     from twinledger.portal import running  # slow to import
 
-    tables = lake_settings(files.folder, lake, lake_every)
+    tables = lake_settings(files.folder, lake, lake_every, sql_keep)
     configure_logs(source.identity.name, "info", hides_error_texts=True)
     address = names.host_and_port(probes) if probes else None
     announce = partial(_announce, settings)

@@ -5,6 +5,7 @@ and its notes. So no other module of this package names a table, which a test ma
 """
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Any, Final
 
 from sqlalchemy import Row, Select, Subquery, Table, and_, false, func, or_, select, true, union
@@ -16,6 +17,10 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    table_for,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.private.bindings import find_private_series, find_private_twin
@@ -152,9 +157,9 @@ def has_totals(view: View, key: TotalsKey) -> bool:
     return view.visibility.reads_series(twin_id, series) and bool(view.state.get(key.encode()))
 
 
-def samples(view: View, twin_id: TwinId, series: str) -> Subquery:
-    """Returns the `sample_rows` of a series."""
-    return _of_series(view, twin_id, series, schema.sample_rows)
+def samples(view: View, twin_id: TwinId, series: str, need: Need) -> Subquery:
+    """Returns the needed `sample_rows` of a series."""
+    return _of_series(view, twin_id, series, table_for(view, [replace(need, series=series)]))
 
 
 def totals(view: View, twin_id: TwinId, series: str) -> Subquery:
@@ -169,7 +174,7 @@ def corrections(view: View, twin_id: TwinId, series: str) -> Subquery:
 
 def _of_series(view: View, twin_id: TwinId, series: str, table: Table) -> Subquery:
     own: Sql
-    if table is schema.sample_rows:
+    if "series_id" in table.c:
         own = of_series(twin_id, series, table)
     else:
         own = and_(table.c.twin_id == twin_id, table.c.series == series)

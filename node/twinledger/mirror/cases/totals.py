@@ -15,6 +15,10 @@ from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
 from twinledger.mirror.cases.events import LATER_OWNER, Accompanying, update_queue
 from twinledger.mirror.cases.scope import LARGER, LISTED_MAX, Scope
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.proofs.wording.phrases import moment, name, plural
 from twinledger.twins.series.corrections import correction_key
 from twinledger.twins.series.range_totals import PERIODS_MAX
@@ -43,7 +47,6 @@ class SeriesTotals:
         self._piece: Piece = {}
         self._is_cut = False
         self._totals = readable.totals(scope.view, scope.twin_id, series).c
-        self._sample_rows = readable.samples(scope.view, scope.twin_id, series).c
         from_us, to_us = (max(0, min(each, _LAST_US)) for each in (scope.from_us, scope.to_us))
         hours = _Range(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
         first_us, last_us = self._filled(hours)
@@ -224,7 +227,9 @@ class SeriesTotals:
 
     def _sample_queue(self) -> Queue[Row[Any]]:
         """Returns the versions that recorded the samples of a sparse series, the newest first."""
-        scope, row = self._scope, self._sample_rows
+        scope, period = self._scope, (self._scope.from_us, self._scope.to_us)
+        need = Need(scope.twin_id, period, Take.LAST, SPARSE_MAX + 1, height=scope.newest)
+        row = readable.samples(scope.view, scope.twin_id, self._series, need).c
         query = select(row.version).where(
             row.time_us >= scope.from_us, row.time_us < scope.to_us, row.height <= scope.newest
         )
@@ -248,7 +253,8 @@ class SeriesTotals:
             )
 
     def _has_samples(self, from_us: int, to_us: int) -> bool:
-        row = self._sample_rows
+        need = Need(self._scope.twin_id, (from_us, to_us), Take.ANY)
+        row = readable.samples(self._scope.view, self._scope.twin_id, self._series, need).c
         query = select(row.version).where(row.time_us >= from_us, row.time_us < to_us)
         return self._scope.view.row(query.limit(1)) is not None
 

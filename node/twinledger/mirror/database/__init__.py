@@ -6,5 +6,5 @@ readers). Then `blocks` (the input) and `writing`, which gets its rows from `der
 them with `stored_changes`, and stores them with `state_tables`, `series_ids`,
 `corrected_samples`, `alarm_tables` and `bulk`. Last `checking` with `findings`; it shares `roots`
 with the writer. `subtrees` keeps the hashes that tiles need, and `versions` the records of past
-heights.
+heights. `stretches`, `moved_samples` and `moved_checks` are about samples that left for a lake.
 """

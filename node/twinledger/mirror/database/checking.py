@@ -32,6 +32,7 @@ from twinledger.mirror.database.deriving.changes import ChangeRows
 from twinledger.mirror.database.deriving.history_rows import HistoryRows
 from twinledger.mirror.database.deriving.state_rows import rows_of
 from twinledger.mirror.database.findings import Finding, Findings
+from twinledger.mirror.database.moved_checks import note_moved_samples
 from twinledger.mirror.database.position import Position, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.schema import Values
@@ -97,14 +98,13 @@ def check(database: Database) -> Report:
     """
     with database.reading(None, any_version=True) as connection, scratch_database() as scratch:
         position, findings = read_position(connection), Findings(scratch)
-        if is_sqlite(connection):  # queries go by the indexes, which nothing else here reads
-            for fault in connection.scalars(text("PRAGMA integrity_check(20)")):
-                if fault != "ok":
-                    findings.add("(file)", (fault,), "is SQLite's own finding")
+        _check_file(connection, findings)
         records = 0
         if position.height is not None and position.newest is not None:
             records = _check_state(connection, position.newest, Roots(scratch), findings)
         state_is_sound = position.height is not None and not findings.listed
+        if _has(connection, schema.moved_days):
+            note_moved_samples(connection, findings)  # `_History` compares them
         transactions = _History(connection, position, findings).check()
         if _has(connection, schema.series_ids):
             _check_series_ids(connection, findings)
@@ -120,6 +120,13 @@ def check(database: Database) -> Report:
         unsound = _check_versions(connection, scratch, position, findings)
         listed, count = tuple(findings.listed), findings.counts.total()
         return Report(position, records, transactions, listed, count, unsound)
+
+
+def _check_file(connection: Connection, findings: Findings) -> None:
+    if is_sqlite(connection):  # queries go by the indexes, which nothing else here reads
+        for fault in connection.scalars(text("PRAGMA integrity_check(20)")):
+            if fault != "ok":
+                findings.add("(file)", (fault,), "is SQLite's own finding")
 
 
 def _version(connection: Connection) -> int:

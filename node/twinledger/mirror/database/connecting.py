@@ -263,12 +263,28 @@ def is_sqlite(connection: Connection) -> bool:
 
 @contextmanager
 def between_snapshots(connection: Connection) -> Iterator[None]:
-    """Ends a reader's snapshot of PostgreSQL, and afterwards begins one with the same deadline."""
+    """Ends a reader's snapshot, and afterwards begins one with the same deadline."""
     driver_of(connection).rollback()
     yield
     driver_of(connection).rollback()
+    if is_sqlite(connection):
+        connection.exec_driver_sql("BEGIN")
+        return
     deadline = connection.get_execution_options().get("deadline")
     _begin_on_server(connection, None if deadline is None else deadline - time.monotonic())
+
+
+def begin_changing_schema(connection: Connection) -> None:
+    """Prepares the writer's transaction for creating or replacing tables and views."""
+    if not is_sqlite(connection):
+        # While it waits for a user's long query, all later queries wait behind it.
+        connection.exec_driver_sql("SET LOCAL lock_timeout = '2s'")
+        connection.exec_driver_sql("SET LOCAL enable_seqscan = on")
+        # What it creates belongs beside the tables, which may not be first on the path.
+        connection.exec_driver_sql(
+            "SELECT set_config('search_path', relnamespace::regnamespace::text, true) "
+            "FROM pg_class WHERE oid = 'mirror'::regclass"
+        )
 
 
 def _begin_on_server(connection: Connection, time_limit_s: float | None) -> None:

@@ -1,6 +1,6 @@
 """Applies the rows of `corrections` to `sample_rows`, and undoes that.
 
-A sample keeps its row for ever: a correction gives it the new value or the type `withdrawn`, and
+A corrected sample keeps its row: a correction gives it the new value or the type `withdrawn`, and
 adds the old row to `replaced_samples`. The source is the state and not the blocks, because a block
 that the mirror lacks may have corrected a sample that it has.
 
@@ -19,6 +19,7 @@ from sqlalchemy import Connection, FromClause, Row, Select, and_, case, delete, 
 
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import streamed
+from twinledger.mirror.database.moved_samples import return_corrected
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import sample_columns, sample_of, value_of
 from twinledger.twins.series.totals import sample_bytes
@@ -49,14 +50,17 @@ def with_earlier_values(rows: FromClause, replaced: FromClause, held: Any) -> Se
     return select(*columns).select_from(joined)
 
 
-AS_RECORDED: Final = with_earlier_values(
-    schema.sample_rows, schema.replaced_samples, _IS_ORIGINAL
-).subquery("as_recorded")
-"""`sample_rows` without any correction."""
+def as_recorded(rows: FromClause) -> FromClause:
+    """Returns `sample_rows`, or a table like it, without any correction."""
+    return with_earlier_values(rows, schema.replaced_samples, _IS_ORIGINAL).subquery("as_recorded")
+
+
+AS_RECORDED: Final = as_recorded(schema.sample_rows)
 
 
 def apply_corrections(connection: Connection, after_height: int) -> None:
     """Applies the corrections above a height. The earlier ones must have been applied."""
+    return_corrected(connection, after_height)
     for samples, replaced in _corrected(connection, schema.sample_rows, after_height):
         bulk.upsert(connection, schema.sample_rows, samples)
         bulk.insert(connection, schema.replaced_samples, replaced)

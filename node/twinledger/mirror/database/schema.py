@@ -6,7 +6,8 @@ There are three groups:
   `record_versions` and the samples give that of each height in `version_ranges` (see `versions`).
 * State tables are derived from records alone, and always show the mirror's height.
 * History tables are derived from blocks. They only grow, except when a recovery cuts blocks off,
-  a correction changes the value in a row of `sample_rows`, or an alarm is closed.
+  a correction changes the value in a row of `sample_rows`, old samples move to the lake, or an
+  alarm is closed.
 
 Times are microseconds since 1970, because the ledger's times exceed every database's calendar.
 Hashes and ids are lowercase hex. Code that derives a row gives a tuple in the order of the columns.
@@ -659,6 +660,27 @@ iceberg_namespace_properties: Final = _table(
     _required("property_value", Text),
 )
 
+# The samples that have left `sample_rows` for the lake (see `stretches`).
+
+moved_days: Final = _table(
+    "moved_days",
+    _key("from_us", BigInteger),
+    _required("height", BigInteger),  # of the newest file that was examined
+    _required("last_height", BigInteger),  # no stretch of the day goes beyond it
+    _required("samples", BigInteger),
+)
+moved_stretches: Final = _table(
+    "moved_stretches",
+    *(
+        _key("series_id", BigInteger),
+        _key("first_us", BigInteger),
+        _required("last_us", BigInteger),
+    ),
+    *(_required(name, BigInteger) for name in ("first_version", "last_version")),
+    *(_required(name, BigInteger) for name in ("first_height", "last_height", "samples")),
+    Column("type", _NAME),  # NULL for numbers
+)
+
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
@@ -681,6 +703,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((record_versions, version_ranges, replay_failures), 10),
     **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 11),
     **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 12),
+    **dict.fromkeys((moved_days, moved_stretches), 12),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

@@ -9,6 +9,7 @@ from typing import Final
 
 from sqlalchemy import Connection, text
 
+from twinledger.ledger.limits import DAY_US
 from twinledger.twins.series.totals import CALENDAR_END_US
 
 _YEAR_1_S: Final = -62_135_596_800
@@ -151,6 +152,11 @@ VIEWS: Final = {
         FROM approvals""",
 }
 """Each view's query after SELECT. TIME(x) stands for the timestamp of microseconds."""
+RECENT_SAMPLES: Final = (
+    VIEWS["samples"].replace("WHERE ", "WHERE (")
+    + f") AND time_us - {DAY_US} >= (SELECT max(from_us) FROM moved_days)"
+)
+"""`samples` while `moved_days` has rows. The few samples left of those days would mislead."""
 
 
 def view_definition(name: str, query: str, *, sqlite: bool) -> str:

@@ -18,10 +18,17 @@ from sqlalchemy import Connection, delete, func, insert, select, update
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.database import bulk, lake_index, schema, state_tables, subtrees
+from twinledger.mirror.database import (
+    bulk,
+    lake_index,
+    moved_samples,
+    schema,
+    state_tables,
+    subtrees,
+)
 from twinledger.mirror.database.alarm_tables import reopen_alarms, store_alarms
 from twinledger.mirror.database.blocks import CertifiedBlock
-from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
+from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database, begin_changing_schema
 from twinledger.mirror.database.corrected_samples import apply_corrections, undo_corrections
 from twinledger.mirror.database.deriving.changes import ChangeRows, Writes
 from twinledger.mirror.database.deriving.history_rows import HistoryRows
@@ -232,8 +239,24 @@ class Writer:
 
     def forget_lake(self) -> None:
         """Removes the Iceberg tables from the index and the catalogue."""
+        self.return_all_samples()
         with self._transaction() as connection:
             lake_index.forget(connection)
+
+    def move_samples(self, move: moved_samples.Move) -> bool:
+        """Removes samples that the lake has; returns False if they must be chosen again."""
+        with self._transaction() as connection:
+            return moved_samples.move_out(connection, move)
+
+    def return_samples(self, from_us: int = 0) -> bool:
+        """Brings back some moved samples from a time on; returns False once there are none."""
+        with self._transaction() as connection:
+            return moved_samples.return_step(connection, from_us)
+
+    def return_all_samples(self) -> None:
+        """Brings back every moved sample, in many transactions and without the lake."""
+        while self.return_samples():
+            pass
 
     def cut(self, height: int) -> Position:
         """Removes the blocks above a height. If there were any, the state must be replaced."""
@@ -263,6 +286,7 @@ class Writer:
                 connection.execute(delete(table))
             connection.execute(delete(schema.replay_failures))
             lake_index.cut(connection, -1)
+            moved_samples.forget_all(connection)
             self._upkeep.restart()
             _set(connection, **_EMPTY)
             return read_position(connection)
@@ -338,15 +362,7 @@ class Writer:
     def _step(self, connection: Connection, version: int) -> Iterator[Connection]:
         """Yields the transaction of one migration."""
         with self._begin(connection):
-            if self._database.path is None:
-                # While it waits for a user's long query, all later queries wait behind it.
-                connection.exec_driver_sql("SET LOCAL lock_timeout = '2s'")
-                connection.exec_driver_sql("SET LOCAL enable_seqscan = on")
-                # What it creates belongs beside the tables, which may not be first on the path.
-                connection.exec_driver_sql(
-                    "SELECT set_config('search_path', relnamespace::regnamespace::text, true) "
-                    "FROM pg_class WHERE oid = 'mirror'::regclass"
-                )
+            begin_changing_schema(connection)
             yield connection
             _set(connection, schema_version=version)
 
@@ -449,6 +465,7 @@ def _complete(connection: Connection) -> None:
 
 
 def _cut(connection: Connection, height: int) -> None:
+    moved_samples.return_above(connection, height)
     undo_corrections(connection, height)
     for table in schema.HISTORY_TABLES:
         connection.execute(delete(table).where(table.c.height > height))

@@ -31,6 +31,8 @@ class LakeSettings:
 
     location: str
     every_seconds: float
+    sql_keep_us: int | None = None
+    """The age at which public samples leave the SQL database; None if they never do."""
 
 
 class IcebergTables:

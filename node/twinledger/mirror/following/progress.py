@@ -69,6 +69,7 @@ class Progress:
         missed_blocks: Whether it is not caught up because it has had to execute missed blocks.
         lake: Its private samples; None while its member holds none.
         tables: Its Iceberg tables; None if it keeps none.
+        retention_problem: Why samples cannot move between its database and those tables.
     """
 
     phase: Phase = Phase.STARTING
@@ -84,6 +85,7 @@ class Progress:
     missed_blocks: bool = False
     lake: LakeReport | None = None
     tables: TablesReport | None = None
+    retention_problem: str | None = None
 
     def not_ready(self, detail: str = "") -> LedgerError:
         """Returns the error for a request that needs a mirror which has caught up."""
@@ -223,6 +225,10 @@ class Tracker:
     def note_tables(self, report: TablesReport) -> None:
         """Records how far the Iceberg tables have come."""
         self._set(replace(self.progress, tables=report))
+
+    def note_retention(self, problem: str | None) -> None:
+        """Records why old samples cannot move, or that they can."""
+        self._set(replace(self.progress, retention_problem=problem))
 
     def note_growth(self, growth: Growth) -> None:
         """Records how fast the database grows."""

@@ -70,7 +70,7 @@ class StatusFile:
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
         problems = (each.problem for each in (progress.lake, progress.tables) if each)
         briefs = (_brief(each, 2 * _ERROR_LENGTH_MAX) for each in problems)
-        error = error or " ".join(filter(None, briefs)) or None
+        error = error or " ".join(filter(None, briefs)) or _brief(progress.retention_problem)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
             tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),

@@ -11,6 +11,7 @@ from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import is_database_failure
 from twinledger.mirror.database.lake_index import Commit
+from twinledger.mirror.database.moved_samples import Move
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
@@ -58,6 +59,16 @@ class Store:
     async def commit_lake(self, commit: Commit) -> None:
         """Changes the Iceberg tables."""
         await asyncio.wrap_future(self._thread.submit(lambda: self._opened().commit_lake(commit)))
+
+    async def move_samples(self, move: Move) -> bool:
+        """Removes samples that the lake has; returns False if they must be chosen again."""
+        future = self._thread.submit(lambda: self._opened().move_samples(move))
+        return await asyncio.wrap_future(future)
+
+    async def return_samples(self, from_us: int) -> bool:
+        """Brings back some moved samples from a time on; returns False once there are none."""
+        future = self._thread.submit(lambda: self._opened().return_samples(from_us))
+        return await asyncio.wrap_future(future)
 
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""

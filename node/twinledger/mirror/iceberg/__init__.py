@@ -5,5 +5,5 @@ The tables are derived: the public ones from the stored blocks, the private ones
 
 Read in this order: `stores` and `s3` (objects), `ownership` (whose they are), `files` (Parquet),
 `metadata` (Iceberg's own files), `labels`, `public_rows` and `private_rows` (the rows),
-`exporting` (the writer) and `checking`.
+`exporting` (the writer) and `checking`. `stretch_files` and `moves` serve samples that leave SQL.
 """

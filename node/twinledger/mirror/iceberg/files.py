@@ -126,6 +126,18 @@ def read_groups(
     Raises:
         LedgerError: LAKE_UNAVAILABLE or LAKE_DAMAGED.
     """
+    for number, (first, last) in enumerate(group_slots(file)):
+        if first <= last_slot and last >= first_slot:
+            yield read_group(store, file, number, columns)
+
+
+def group_slots(file: LakeFile) -> list[tuple[int, int]]:
+    """Returns the least and the greatest slot of each row group of a public file."""
+    return [(first, last) for _, first, last, _ in _PART.iter_unpack(file.parts)][:-1]
+
+
+def read_group(store: Store, file: LakeFile, number: int, columns: Sequence[str]) -> pa.Table:
+    """Returns one row group of a public file, or raises as `read_groups` does."""
     parts = [(0, 0, 0, b""), *_PART.iter_unpack(file.parts)]
 
     def fetch(number: int) -> bytes:
@@ -135,13 +147,11 @@ def read_groups(
         return content
 
     footer = parquet.read_metadata(pa.BufferReader(b"PAR1" + fetch(len(parts) - 1)))
-    for number, (_, first, last, _) in enumerate(parts[1:-1]):
-        if first <= last_slot and last >= first_slot:
-            # The reader looks at nothing before its group, so those pages stay unused.
-            sparse: Any = pa.allocate_buffer(parts[number + 1][0])
-            memoryview(sparse).cast("B")[parts[number][0] :] = fetch(number + 1)
-            source = parquet.ParquetFile(pa.BufferReader(sparse), metadata=footer)
-            yield _group(source, number, columns or _schema(file.table_name).names)
+    # The reader looks at nothing before its group, so those pages stay unused.
+    sparse: Any = pa.allocate_buffer(parts[number + 1][0])
+    memoryview(sparse).cast("B")[parts[number][0] :] = fetch(number + 1)
+    source = parquet.ParquetFile(pa.BufferReader(sparse), metadata=footer)
+    return _group(source, number, columns or _schema(file.table_name).names)
 
 
 def _group(source: parquet.ParquetFile, number: int, names: Sequence[str]) -> pa.Table:

@@ -12,6 +12,11 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Kind,
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.fleet import Counted
@@ -54,7 +59,7 @@ class Outcomes(NamedTuple):
         """Returns those of a period in order, or raises ANSWER_TOO_LARGE."""
         if not self.is_visible:
             return []
-        rows = [*self.view.rows(self._query(period, descending=False).limit(most + 1))]
+        rows = [*self.view.rows(self._query(period, Take.FIRST, most + 1))]
         if log := self.log:
             rows += [(it.time_us, it.number, it.height) for it in log.first(period, most + 1)]
             rows.sort(key=itemgetter(0))
@@ -67,17 +72,19 @@ class Outcomes(NamedTuple):
         """Returns the last number of a period that was recorded by a height."""
         if not self.is_visible:
             return None
-        query = self._query(period, descending=True)
-        rows = [*self.view.rows(query.where(query.selected_columns.height <= height).limit(1))]
+        query = self._query(period, Take.LAST, 1, height)
+        rows = [*self.view.rows(query.where(query.selected_columns.height <= height))]
         if log := self.log:
             rows[:0] = [(it.time_us, it.number, it.height) for it in log.last(period, 1, height)]
         return Recorded(*max(rows, key=itemgetter(0))) if rows else None
 
-    def _query(self, period: Period, *, descending: bool) -> Select[Any]:
-        rows = Rows.logged(self.view, SERIES_PREFIX + self.series)
+    def _query(self, period: Period, take: Take, count: int, height: int = INT_MAX) -> Select[Any]:
+        kind = Kind.NUMBERS if self.counted is Counted.NUMBERS else Kind.ANY
+        need = Need(self.twin_id, period, take, count, kind=kind, height=height)
+        rows = Rows.logged(self.view, SERIES_PREFIX + self.series, need)
         column = rows.table.c
         query = rows.of(self.twin_id, column.time_us, column.number, column.height)
         if self.counted is Counted.NUMBERS:
             query = query.where(column.number.is_not(None))
-        order = (each.desc() if descending else each for each in rows.order())
-        return query.where(period.includes(column.time_us)).order_by(*order)
+        order = (each.desc() if take is Take.LAST else each for each in rows.order())
+        return query.where(period.includes(column.time_us)).order_by(*order).limit(count)

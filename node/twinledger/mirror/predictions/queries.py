@@ -24,6 +24,10 @@ from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import past_values, units
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private.fleet import Counted
 from twinledger.mirror.reading.view import Budget, View
@@ -253,7 +257,8 @@ class _InputChecker:
         if not is_affordable or source.gaps(period) != ():
             return InputCheck.UNCHECKED
         # The database does not filter, so that the samples that it passes over are charged too.
-        table = sample_values.at_height(self._view, "input", named.height)  # as the predictor read
+        need = Need(named.twin_id, period, Take.FIRST, self._samples_left, named.series)
+        table = sample_values.at_height(self._view, "input", [need], named.height)  # as it was read
         query = select(table.c.time_us, table.c.number, table.c.height)
         query = query.where(of_series(named.twin_id, named.series, table))
         query = query.where(table.c.time_us >= named.from_us, table.c.time_us < named.to_us)

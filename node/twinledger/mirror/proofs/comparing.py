@@ -33,6 +33,12 @@ from twinledger.mirror.reading.answers import (
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.lookups import Rows, of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+    moved_figures,
+)
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import claims
@@ -218,7 +224,7 @@ def _value_in(row: Row[Any], key: str) -> CanonicalValue:
 def version_of(view: View, twin_id: str, key: str) -> int | None:
     """Returns the version that wrote a key's current value; None if the mirror does not know."""
     if is_series(key):
-        rows = Rows.logged(view, key)
+        rows = Rows.logged(view, key, Need(twin_id, take=Take.LAST))
         corrected = sample_values.corrected_version(view, rows.table)
         versions = rows.of(twin_id, func.coalesce(corrected, rows.table.c.version))
         version: int | None = view.scalar(
@@ -279,9 +285,12 @@ def require_derived(view: View, update: TwinUpdate) -> None:
     if update.kind == "correct_samples":
         _require_correction(view, update, subject)
         return
-    table = sample_values.at_version(view, "derived", update.version)
+    versions = range(update.version, update.version + 1)
     for series, samples in recorded(update).items():
         samples.sort(key=lambda sample: sample[0])
+        times = samples[0][0], samples[-1][0] + 1
+        need = Need(update.twin_id, times, series=series, versions=versions)
+        table = sample_values.at_version(view, "derived", need, update.version)
         rows = view.rows(
             select(table)
             .where(of_series(update.twin_id, series, table), table.c.version == update.version)
@@ -350,12 +359,21 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
     listed = corrections.count_in(view.in_public(), twin_id, key, period)
     require_equal((whole.corrections, whole.corrections), (counted, listed), subject)
     if view.history_from <= 1:  # otherwise samples are missing, and that is no fault
-        rows = Rows.logged(view, key)
+        rows = Rows.logged(view, key, STORED)
         figures = (f(rows.table.c.number) for f in (func.count, func.sum, func.min, func.max))
         samples = rows.of(twin_id, func.count(), *figures)
         samples = samples.where(period.includes(rows.table.c.time_us))
-        require_figures(whole, view.rows(samples)[0], subject)
+        moved = moved_figures(view, Need(twin_id, period, series=series, height=view.height))
+        require_figures(whole, _combined([*view.rows(samples), *moved]), subject)
     return periods
+
+
+def _combined(rows: Sequence[Sequence[Any]]) -> list[Any]:
+    """Returns the count, numbers, sum, min and max of several such rows."""
+    *added, minima, maxima = (
+        [it for it in each if it is not None] for each in zip(*rows, strict=True)
+    )
+    return [*map(sum, added), min(minima, default=None), max(maxima, default=None)]
 
 
 def require_figures(totals: Totals, row: Sequence[Any], subject: str) -> None:

@@ -30,6 +30,10 @@ from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import approvals
 from twinledger.proofs.bundle import MAX_BYTES
@@ -282,7 +286,10 @@ def _sample(
     view: View, twin_id: str, key: str, version: int, time_us: int | None, with_author: bool
 ) -> list[Attempt]:
     """Returns the attempts to prove a sample that a version recorded or corrected."""
-    table, series = sample_values.at_version(view, "proven", version), key.partition("/")[2]
+    series = key.partition("/")[2]
+    times = (0, INT_MAX) if time_us is None else (time_us, time_us + 1)
+    need = Need(twin_id, times, Take.LAST, 2, series, versions=range(version, version + 1))
+    table = sample_values.at_version(view, "proven", need, version)
     rows: list[Row[Any]] = []
     for query in (
         select(table).where(of_series(twin_id, series, table)),

@@ -31,6 +31,11 @@ from twinledger.mirror.reading.sql import bindings, fetching, link_properties, r
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    moved_count,
+)
 from twinledger.mirror.reading.sql.private import fleet, gaps, latest
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
@@ -188,7 +193,7 @@ def _parts(moment: Moment, twin_id: str, private: Sequence[Bound]) -> Iterator[V
     """Yields a twin's properties, last samples and relationships, ignoring rights."""
     series = sample_values.series_at_height(moment.view, "parts")
     properties = alias(schema.properties, "parts")
-    pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
+    pairs = [*fetching.last_samples(moment.among(twin_id), series, series.c.twin_id == twin_id)]
     if private:
         pairs = [*latest.merged(moment, private, pairs)]
         fleet.sums(moment.view, private, latest.until(moment))
@@ -208,10 +213,12 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
     query = rows.of(twin_id, table.c.count, table.c.earliest_us, moment.covers(table))
     count, earliest_us, covered = view.row(query) or (0, 0, False)  # all may be withdrawn by now
     if not covered:
-        samples = Rows.logged(view, last.key)
+        samples = Rows.logged(view, last.key, STORED)
         time_us = samples.table.c.time_us
         query = samples.of(twin_id, func.count(), func.min(time_us))
         ((count, earliest_us),) = view.rows(query.where(time_us <= last.time_us))
+        need = Need(twin_id, (0, last.time_us + 1), series=last.path, height=view.height)
+        count += moved_count(view, need)
     period, log = latest.until(moment), Log.of(view, twin_id, last.key)
     if log and (sums := log.sums(period)):
         earliest_us = min(earliest_us, sums.earliest_us) if count else sums.earliest_us

@@ -24,6 +24,10 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.sql.selecting import Selection
@@ -179,7 +183,11 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
         if own := sums.get(one.number):
             yield from ((own.earliest_us, one.twin_id), (own.latest_us, one.twin_id))
     links, changes = (alias(each, "outer_times") for each in (schema.relationships, schema.changes))
-    samples = sample_values.at_height(view, "outer_times")
+    twins, plausible = tuple(ids) if isinstance(ids, list) else ids, (_EARLIEST_US, latest_us + 1)
+    first = Need(twins, plausible, Take.FIRST, _STRAY_TIMES_MAX + 1)
+    samples = sample_values.at_height(
+        view, "outer_times", [first, Need(twins, plausible, Take.LAST)]
+    )
     (properties, property_key), (series, series_key) = _holders()
     for twin_id, key, log in (
         (properties.c.twin_id, property_key, Rows(changes, changes.c.key == property_key)),

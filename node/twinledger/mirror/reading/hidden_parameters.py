@@ -23,7 +23,8 @@ _BYTES_MAX: Final = 4 << 20
 """Nothing vacuums a temporary table, so it is made anew after so many."""
 _ROW_BYTES: Final = 64
 _TIME_US_MIN: Final = 1 << 40
-_CREATE: Final = """SET TRANSACTION READ WRITE; DISCARD TEMP;
+_CREATE: Final = """SET TRANSACTION READ WRITE;
+    DROP TABLE IF EXISTS pg_temp.parameters; DROP FUNCTION IF EXISTS pg_temp.parameter(int8);
     CREATE TEMPORARY TABLE parameters (number int8 PRIMARY KEY, value text);
     CREATE FUNCTION pg_temp.parameter(int8) RETURNS text IMMUTABLE LANGUAGE plpgsql
         SET enable_seqscan = off

@@ -31,6 +31,9 @@ from twinledger.mirror.reading.series import arrivals
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped, logged_keys
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of
@@ -176,7 +179,9 @@ def follows_later_date(view: View, update: TwinUpdate) -> bool:
 
 def sample_marks(view: View, update: TwinUpdate, key: str, time_us: int) -> tuple[bool, bool]:
     """Returns whether an update's sample is out of order, and whether its time had one before."""
-    rows = Rows.logged(view, key)
+    rows = Rows.logged(
+        view, key, Need(update.twin_id, (time_us, time_us + 1), versions=range(update.version))
+    )
     column = rows.table.c
     earlier = rows.of(update.twin_id, column.time_us).where(column.version < update.version)
     previous_us = view.scalar(earlier.where(column.time_us == time_us).limit(1))

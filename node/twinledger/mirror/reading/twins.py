@@ -148,7 +148,8 @@ def values_at(
         chosen = and_(twin.c.twin_id.in_(ids), selection.includes(twin.c.twin_id))
     points: dict[str, Point] = {}
     for key in reversed(keys_of(path)):
-        columns = _point_columns(moment, twin.c.twin_id, key)
+        of_chosen = moment.among(select(twin.c.twin_id).where(chosen), key)
+        columns = _point_columns(of_chosen, twin.c.twin_id, key)
         query = select(twin.c.twin_id, *columns).where(moment.has(twin.c.twin_id, [key]), chosen)
         if bindings.may_be_private(view, key):
             is_private = bindings.is_private(view, twin.c.twin_id, key)

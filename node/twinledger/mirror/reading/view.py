@@ -10,10 +10,10 @@ from sqlalchemy import Connection, Executable, select
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database import schema
+from twinledger.mirror.database import schema, stretches
 from twinledger.mirror.database.state import SnapshotState, StoredState
 from twinledger.mirror.lake.snapshot import Snapshot
-from twinledger.mirror.reading import hidden_parameters
+from twinledger.mirror.reading import fetched_samples, hidden_parameters
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
@@ -26,6 +26,7 @@ ITEMS_MAX: Final = 200_000
 """The items of all lists and maps that one query may decode, besides those of one more value."""
 _POSITION: Final = select(
     *(schema.mirror.c.height, schema.mirror.c.history_from, schema.blocks.c.time_us),
+    stretches.BOUNDARY.scalar_subquery(),
     select(schema.records.c.key).filter_by(key=TWIN_COUNT_KEY).exists(),
 ).where(schema.blocks.c.height == schema.mirror.c.height)
 
@@ -63,6 +64,7 @@ class View:
             could make it slow for everybody.
         has_private_series: Whether the ledger has any.
         lake_access: Without it, the reader gets no private sample.
+        moved_before_us: Samples before this time may have moved to the lake; see `old_samples`.
         budget: It is shared by all views of one query.
     """
 
@@ -74,6 +76,7 @@ class View:
     brief: bool = False
     has_private_series: bool = False
     lake_access: LakeAccess | None = None
+    moved_before_us: int | None = None
     budget: Budget = field(default_factory=Budget, compare=False)
     _results: dict[Hashable, Any] = field(default_factory=dict, compare=False)
 
@@ -85,7 +88,7 @@ class View:
         now_us: int,
         lake_access: LakeAccess | None = None,
     ) -> Self:
-        """Returns an identity's view of the newest height. With a lake, read nothing before it.
+        """Returns an identity's view of the newest height. Read nothing before it.
 
         Raises:
             LedgerError: MIRROR_NOT_READY, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
@@ -94,9 +97,11 @@ class View:
         position = connection.execute(_POSITION).first()
         if position and position[-1] and lake_access and hidden_parameters.prepare(connection):
             position = connection.execute(_POSITION).first()
+        if position and position[-2] is not None and fetched_samples.prepare(connection):
+            position = connection.execute(_POSITION).first()
         if position is None:
             raise LedgerError(Code.MIRROR_NOT_READY)
-        height, history_from, block_time_us, has_private = position
+        height, history_from, block_time_us, moved_before_us, has_private = position
         state, time_us = SnapshotState(connection), max(now_us, block_time_us)
         reader = find_identity(state, names.identity(identity))
         if reader is None:
@@ -109,6 +114,7 @@ class View:
             *(connection, Visibility(state, reader, time_us), height, height, history_from),
             has_private_series=bool(has_private),
             lake_access=lake_access,
+            moved_before_us=moved_before_us,
         )
 
     @property

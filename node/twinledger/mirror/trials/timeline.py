@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from itertools import groupby
 from operator import attrgetter
@@ -13,7 +13,7 @@ from sqlalchemy import FromClause, Row, Select, func, select
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.names import TwinId, is_rule_version
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.database.corrected_samples import AS_RECORDED
+from twinledger.mirror.database.corrected_samples import as_recorded
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
@@ -21,6 +21,12 @@ from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.large_values import items_in
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+    table_for,
+)
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
@@ -36,7 +42,6 @@ _QUERY_ROWS: Final = 15
 """A lookup takes as long as reading so many rows."""
 _CHANGES: Final = schema.changes.c
 _CORRECTIONS: Final = schema.corrections.c
-_SAMPLES: Final = schema.samples.c
 _UPDATES: Final = schema.updates.c
 
 
@@ -99,17 +104,16 @@ class Timeline:
 
     def versions(self, period: Period) -> range:
         """Returns the versions to replay, as far as the mirror has every block since."""
+        # Where blocks are missing, a stretch may begin before the first height that counts.
+        ends_of = Need(self.twin_id, period, Take.ENDS, height=self.view.height)
+        source = self._source(replace(ends_of, versions=self._complete_versions())).c
         queries = [
             self._span(_CHANGES, self._changes(), period.includes(_CHANGES.time_us)),
-            self._span(_SAMPLES, self._of_series(_SAMPLES), period.includes(_SAMPLES.time_us)),
+            self._span(source, self._of_series(source), period.includes(source.time_us)),
         ]
         if self.with_corrections:
             in_period = period.includes(_CORRECTIONS.time_us)
             queries.append(self._span(_CORRECTIONS, self._of_series(_CORRECTIONS), in_period))
-            source = self._source().c
-            queries[1] = self._span(
-                source, self._of_series(source), period.includes(source.time_us)
-            )
         if self.every_update:
             of_twin = [_UPDATES.twin_id == self.twin_id]
             queries.append(self._span(_UPDATES, of_twin, period.includes(EFFECTIVE_TIME)))
@@ -122,7 +126,8 @@ class Timeline:
             *(_UPDATES.version, _UPDATES.kind, _UPDATES.height, _UPDATES.transaction_index),
             *(_UPDATES.authors, _UPDATES.block_time_us, EFFECTIVE_TIME.label("time_us")),
         ).where(_UPDATES.twin_id == self.twin_id)
-        source, fixed = self._source().c, _CORRECTIONS
+        need = Need(self.twin_id, take=Take.FIRST_RECORDED, count=rows_max + 1, versions=versions)
+        source, fixed = self._source(need).c, _CORRECTIONS
         samples = select(source.version, source.series, source.time_us, source.number, source.json)
         samples = samples.where(*self._of_series(source))
         changes = select(*CHANGE_COLUMNS).where(*self._changes())
@@ -162,7 +167,8 @@ class Timeline:
         """Returns the own time and version of the first reading in a period that states a time."""
         stated = select(_CHANGES.time_us, _CHANGES.version).where(*self._changes())
         queries = [stated.where(_CHANGES.observed_at_us.is_not(None))]
-        queries += [self._by_time(key) for key in self.keys if is_series(key)]
+        first = Need(self.twin_id, period, Take.FIRST)
+        queries += [self._by_time(key, first) for key in self.keys if is_series(key)]
         firsts = []
         for query in queries:
             time_us = query.selected_columns.time_us
@@ -185,7 +191,9 @@ class Timeline:
         keys = dict.fromkeys((*TWIN_FIELDS, *self.keys))
         shares = max(1, sum(map(is_series, keys)))
         for key in keys:
-            query = self._by_time(key)
+            previous = Need(self.twin_id, Period.of(None, period.from_us), Take.LAST)
+            within = Need(self.twin_id, period, Take.FIRST, rows_max // shares + 1)
+            query = self._by_time(key, previous, within)
             columns = query.selected_columns
             order = [columns.time_us, columns.version, columns.get("position", columns.version)]
             last = query.where(columns.time_us < period.from_us).order_by(
@@ -214,14 +222,16 @@ class Timeline:
         self.rows_read = max(self.rows_read, len(dated))
         return before, dated, end_us
 
-    def _by_time(self, key: str) -> Select[Any]:
+    def _by_time(self, key: str, *needs: Need) -> Select[Any]:
         if not is_series(key):
             query = select(*CHANGE_COLUMNS, _CHANGES.observed_at_us)
             return query.where(_CHANGES.twin_id == self.twin_id, _CHANGES.key == key)
-        table = sample_values.at_height(self.view, "trial")
+        series = key.removeprefix(SERIES_PREFIX)
+        named = (replace(each, series=series) for each in needs)
+        table = sample_values.at_height(self.view, "trial", named)
         row = table.c
         return select(row.time_us, row.version, row.position, row.number, row.json).where(
-            of_series(self.twin_id, key.removeprefix(SERIES_PREFIX), table)
+            of_series(self.twin_id, series, table)
         )
 
     def _write(self, key: str, row: Row[Any]) -> Write:
@@ -242,13 +252,24 @@ class Timeline:
         latest = Write(key, value, time_us, written_us, Role.LATEST)
         return [*(each._replace(role=Role.CORRECTED) for each in new), latest]
 
-    def _source(self) -> FromClause:
-        """Returns the samples with the names of their twins and series."""
-        if not (self.with_corrections and sample_values.corrected_height(self.view)):
-            return schema.samples
-        ids = schema.series_ids
-        joined = ids.join(AS_RECORDED, ids.c.series_id == AS_RECORDED.c.series_id)
-        return select(ids.c.twin_id, ids.c.series, AS_RECORDED).select_from(joined).subquery()
+    def _complete_versions(self) -> range:
+        """Returns the versions since the last block that the mirror lacks, or more."""
+        if self.view.moved_before_us is None or self.view.history_from <= 1:
+            return STORED.versions
+        earlier = _UPDATES.twin_id == self.twin_id, _UPDATES.height < self.view.history_from
+        last = self.view.scalar(select(func.max(_UPDATES.version)).where(*earlier))
+        return range((last or 0) + 1, INT_MAX)
+
+    def _source(self, need: Need) -> FromClause:
+        """Returns the needed samples with the names of their twins and series."""
+        view, ids, keys = self.view, schema.series_ids, filter(is_series, self.keys)
+        needs = (replace(need, series=key.removeprefix(SERIES_PREFIX)) for key in keys)
+        if self.with_corrections and sample_values.corrected_height(view):
+            rows = as_recorded(table_for(view, needs))
+        else:
+            rows = sample_values.at_height(view, "trial", needs, view.newest_height)
+        joined = ids.join(rows, ids.c.series_id == rows.c.series_id)
+        return select(ids.c.twin_id, ids.c.series, rows).select_from(joined).subquery()
 
     def _changes(self) -> list[Any]:
         keys = [key for key in self.keys if not is_series(key)]

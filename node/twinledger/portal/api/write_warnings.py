@@ -26,6 +26,10 @@ from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.queries.twin_rules import bindings, moves_of
 from twinledger.rule_text.coverage import mistaken_for
@@ -81,7 +85,8 @@ def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int])
     for series in twin.series:
         if SERIES + series.name == path:
             inside = [t for t in times_us if series.earliest_us <= t <= series.last.time_us]
-            rows = Rows.logged(view, path)
+            needs = (Need(twin.id, (each, each + 1)) for each in inside[:_TIMES_MAX])
+            rows = Rows.logged(view, path, STORED, *needs)
             time_us = rows.table.c.time_us
             query = rows.of(twin.id, time_us).where(time_us.in_(inside[:_TIMES_MAX]))
             return [each for (each,) in view.rows(query.limit(_TIMES_MAX))] if inside else []

@@ -24,6 +24,12 @@ _TABLES: Final = {
     "iceberg_namespace_properties": """catalog_name {name} NOT NULL, namespace {name} NOT NULL,
         property_key {name} NOT NULL, property_value TEXT NOT NULL,
         PRIMARY KEY (catalog_name, namespace, property_key)""",
+    "moved_days": """from_us BIGINT NOT NULL, height BIGINT NOT NULL, last_height BIGINT NOT NULL,
+        samples BIGINT NOT NULL, PRIMARY KEY (from_us)""",
+    "moved_stretches": """series_id BIGINT NOT NULL, first_us BIGINT NOT NULL,
+        last_us BIGINT NOT NULL, first_version BIGINT NOT NULL, last_version BIGINT NOT NULL,
+        first_height BIGINT NOT NULL, last_height BIGINT NOT NULL, samples BIGINT NOT NULL,
+        type {name}, PRIMARY KEY (series_id, first_us)""",
 }
 
 
@@ -32,4 +38,5 @@ def migrate(connection: Connection) -> None:
     additions.require_unused(connection, *_TABLES)
     with additions.in_tablespace_of(connection, "transactions"):
         additions.create_tables(connection, _TABLES)
-    additions.inherit_rights(connection, dict.fromkeys(_TABLES, ("transactions",)))
+    sources = {it: ("sample_rows" if it.startswith("moved") else "transactions",) for it in _TABLES}
+    additions.inherit_rights(connection, sources)

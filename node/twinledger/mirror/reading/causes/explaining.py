@@ -33,6 +33,11 @@ from twinledger.mirror.reading.series.past_values import (
 )
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+    table_for,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
@@ -254,9 +259,12 @@ def _marked(view: View, cause: CorrectedCause, why: _Why, second: Second) -> Cor
     if change.time_us > why.time_us:  # a sample of the future fires with the time of its block
         values = [each.after for each in why.inputs if each.key == change.key]
         return CorrectedCause(change, change.old in values)
-    sample = schema.sample_rows.c
+    between, versions = (change.time_us + 1, from_us + 1), range(why.version + 1)
+    need = Need(change.twin_id, between, Take.FIRST, 2, change.series, versions=versions)
+    table = table_for(view, [need])
+    sample = table.c
     later = select(sample.time_us).where(
-        of_series(change.twin_id, change.series, schema.sample_rows),
+        of_series(change.twin_id, change.series, table),
         sample.time_us.between(change.time_us + 1, from_us),
         sample.version <= why.version,
     )

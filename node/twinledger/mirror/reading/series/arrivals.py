@@ -13,6 +13,11 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.log import ARRIVALS, Log
 from twinledger.mirror.reading.view import View
@@ -98,13 +103,20 @@ def _later_versions(view: View, twin_id: str, key: str, time_us: int) -> Iterato
     """Yields versions that recorded a later time, among them the least."""
     if log := Log.of(view, twin_id, key):
         yield from (ARRIVALS + each for each in log.first_heights(Period.of(time_us + 1, None)))
-    rows = Rows.logged(view, key)
+    rows = Rows.logged(view, key, STORED)
     column = rows.table.c
     later = rows.of(twin_id, column.version).where(column.time_us > time_us)
     (version,) = later.order_by(column.time_us).limit(FOLLOWING_EXAMINED).subquery().c
     least, count = view.row(select(func.min(version), func.count()))
     if count:
         yield least
+    if is_series(key) and time_us < (view.moved_before_us or 0):
+        # Each later stretch begins with its least version, which has stayed.
+        rest = Period(time_us + 1, time_us - time_us % HOUR_US + HOUR_US)
+        rows = Rows.logged(view, key, Need(twin_id, rest, Take.ENDS))
+        query = rows.of(twin_id, func.min(rows.table.c.version))
+        if least := view.scalar(query.where(rest.includes(rows.table.c.time_us))):
+            yield least
     if is_series(key) and (count == FOLLOWING_EXAMINED or view.history_from > 1):
         keys = [*_later_periods(view, twin_id, key.removeprefix(SERIES_PREFIX), time_us)]
         yield from (each.first_version for each in of_periods(keys, view.state.get) if each.count)

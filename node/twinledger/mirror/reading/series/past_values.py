@@ -12,6 +12,10 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import bindings, large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.rules.deciding import entry_at, leaf_keys
@@ -113,15 +117,17 @@ def value_at(
             value = _decoded(view, row.json) if row.json else changed_value(view, twin_id, row)
             return PastValue(value, row.version, row.time_us)
     else:
+        series, until = key.removeprefix(SERIES_PREFIX), (0, block_time_us + SAMPLE_LEAD_US_MAX + 1)
+        need = Need(twin_id, until, Take.LAST, series=series, versions=range(version + 1))
         table = (
-            sample_values.at_height(view, "value_at")
+            sample_values.at_height(view, "value_at", [need])
             if corrected
-            else sample_values.at_version(view, "value_at", version)
+            else sample_values.at_version(view, "value_at", need, version)
         )
         sample = table.c
         if row := view.row(
             select(sample.time_us, sample.version, sample.number, sample.json)
-            .where(of_series(twin_id, key.removeprefix(SERIES_PREFIX), table))
+            .where(of_series(twin_id, series, table))
             .where(sample.version <= version)
             .where(sample.time_us <= clamped(block_time_us + SAMPLE_LEAD_US_MAX))
             .order_by(sample.time_us.desc(), sample.version.desc(), sample.position.desc())

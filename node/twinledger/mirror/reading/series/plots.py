@@ -18,6 +18,10 @@ from twinledger.mirror.reading.series import arrivals, corrections, samples, uni
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.changes import newest
@@ -151,7 +155,7 @@ def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | Non
     key = samples.readable_key(view, view.twin(twin_id), path)
     if key is None:
         return None
-    rows = Rows.logged(view, key)
+    rows = Rows.logged(view, key, Need(twin_id, ALWAYS, Take.LAST, count))
     times = rows.of(twin_id, rows.table.c.time_us).order_by(rows.table.c.time_us.desc())
     if log := Log.of(view, twin_id, key):
         recent: list[int] = [
@@ -172,7 +176,7 @@ def _numbers(view: View, chart: Chart, period: Period) -> Numbers:
 
 def _query(numbers: Numbers, twin_id: str, period: Period) -> Select[Any]:
     """Returns the query for `arrivals.columns`, the number and the time of recording."""
-    (rows, number), block = numbers.logged(), schema.blocks
+    (rows, number), block = numbers.logged(Need(twin_id, period)), schema.blocks
     recorded = select(block.c.time_us).where(block.c.height == rows.table.c.height)
     query = rows.of(twin_id, *arrivals.columns(rows), number, recorded.scalar_subquery())
     return query.where(period.includes(rows.table.c.time_us)).order_by(*rows.order())
@@ -193,12 +197,13 @@ def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
     """Returns a sample out of order from each of the last hours that have one."""
     if not is_series(chart.key):
         return []
-    query, readings = _query(_numbers(view, chart, period), chart.twin_id, period).limit(1), []
-    column = query.selected_columns
+    numbers, readings = _numbers(view, chart, period), []
     drawn = Period(chart.buckets[0].from_us, chart.buckets[-1].to_us)
     hours = arrivals.overtaken(view, chart.twin_id, chart.key, drawn)
     for hour, version in islice(hours, _OVERTAKEN_MAX):
-        if row := view.row(query.where(hour.includes(column.time_us), column.version > version)):
+        part = Period(max(hour.from_us, period.from_us), min(hour.to_us, period.to_us))
+        query = _query(numbers, chart.twin_id, part).limit(1)
+        if row := view.row(query.where(query.selected_columns.version > version)):
             readings.append(Reading(row[0], row[3], row[4], out_of_order=True))
     return readings[::-1]
 

@@ -37,6 +37,11 @@ from twinledger.mirror.reading.sql import bindings, buckets, rights
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.rankings import Entrants
@@ -161,7 +166,8 @@ def latest_us(
     """Returns the last time in a period at which one of a filter's twins has a value, or None."""
     times = []
     for key, ids in _holders(view, path, where):
-        rows, (twin_id,) = Rows.logged(view, key), ids.selected_columns
+        need = Need(ids, Period.of(from_us, to_us), Take.LAST)
+        rows, (twin_id,) = Rows.logged(view, key, need), ids.selected_columns
         time_us = rows.table.c.time_us
         own = rows.of(twin_id, time_us).where(Period.of(from_us, to_us).includes(time_us))
         last = own.order_by(time_us.desc()).limit(1).scalar_subquery().label("last")
@@ -312,7 +318,7 @@ class _Figures(NamedTuple):
         """Returns a twin that has values in the period which do not count, or None."""
         for key, ids in self.holders.items():
             (twin_id,) = ids.selected_columns
-            has_others = Numbers(self.view, key, self.boolean).has_others(twin_id, self.period)
+            has_others = Numbers(self.view, key, self.boolean).has_others(twin_id, ids, self.period)
             if first := self.view.scalar(ids.where(has_others).order_by(twin_id).limit(1)):
                 return str(first)
         return self.private.twin_with_others(self.period, self.boolean)
@@ -322,7 +328,7 @@ class _Figures(NamedTuple):
         for key, ids in self.holders.items():
             numbers = Numbers(self.view, key, self.boolean)
             for name, part in pieces(self.period, totals=numbers.have_totals()):
-                rows, time_us, statistics = numbers.source(name)
+                rows, time_us, statistics = numbers.source(name, Need(ids, part))
                 twin_id, of_key = rows.named()
                 yield (
                     select(twin_id, literal(key), *statistics)
@@ -337,6 +343,8 @@ class _Figures(NamedTuple):
         for key in self.holders:
             numbers = Numbers(self.view, key, self.boolean)
             of_key = {each.twin_id: each for each in entries if each.key == key}
+            if is_counter:  # so that the lake is read once for all, and not for each twin
+                numbers.logged(*buckets.counter_needs((*of_key,), self.period, STORED.versions))
             by_twin = units.eras_by_twin(self.view, [*of_key], key)
             for twin_id, entry in of_key.items():
                 eras = by_twin.get(twin_id) or units.eras_of(self.view, twin_id, key)

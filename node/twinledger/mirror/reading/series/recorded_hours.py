@@ -14,6 +14,9 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_pos
 from twinledger.mirror.reading.series import samples, totals
 from twinledger.mirror.reading.sql import bindings, large_values
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+)
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
@@ -52,7 +55,7 @@ def page(
             detail = "order=recorded lists public samples; correcting private ones needs no file"
             raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
     notes = [] if bindings.find(view, twin_id, SERIES_PREFIX + series) is None else [_ONLY_PUBLIC]
-    rows = Rows.logged(paging.view, SERIES_PREFIX + series)
+    rows = Rows.logged(paging.view, SERIES_PREFIX + series, Need(twin_id, hour))
     column = rows.table.c
     query = rows.of(twin_id, column.version, column.position, column.time_us)
     query = query.add_columns(column.number, column.json).where(hour.includes(column.time_us))

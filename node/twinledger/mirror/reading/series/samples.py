@@ -19,9 +19,11 @@ from twinledger.inputs.zones import zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
+from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import planning_once
 from twinledger.mirror.reading.answers import (
+    SERIES_PREFIX,
     Bucket,
     Chart,
     Page,
@@ -45,6 +47,13 @@ from twinledger.mirror.reading.sql.buckets import (
 )
 from twinledger.mirror.reading.sql.counters import CounterKind, Event
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+    first_and_last,
+    moved_extent,
+)
 from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.sql.private import fleet, gaps, latest
 from twinledger.mirror.reading.sql.private.log import Log, Logged
@@ -158,7 +167,9 @@ def gaps_in(view: View, twin_id: str, key: str, period: Period) -> tuple[Gap, ..
 def _public_entries(
     paging: Paging, twin_id: str, key: str, period: Period, limit: int
 ) -> Iterator[_Entry]:
-    view, rows = paging.view, Rows.logged(paging.view, key)
+    rest = max([period.from_us, *(paging.position or ())[:1]]), period.to_us
+    need = Need(twin_id, rest, Take.FIRST, limit + 1)  # the previous page may have the first time
+    view, rows = paging.view, Rows.logged(paging.view, key, need)
     table, order = rows.table, rows.order()
     query = _with_values_and_authors(view, rows, twin_id, key)
     query = query.where(period.includes(table.c.time_us))
@@ -284,7 +295,7 @@ def chart(
 def _has_others(numbers: Numbers, twin_id: str, period: Period) -> bool:
     if (log := Log.of_numbers(numbers, twin_id)) and log.has_others(period):
         return True
-    return bool(numbers.view.scalar(select(numbers.has_others(twin_id, period))))
+    return bool(numbers.view.scalar(select(numbers.has_others(twin_id, twin_id, period))))
 
 
 def _is_cut_short(view: View, chart: Chart, period: Period) -> bool:
@@ -382,7 +393,29 @@ def _in_objects(view: View, twin: TwinRecord, path: str) -> Iterator[str]:
 
 def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporters:
     """Returns the authors of a key's values in a period, ignoring rights."""
-    rows, update = Rows.logged(view, key), alias(schema.updates, "reporters_in")
+    texts, count = _last_reports(view, twin_id, key, period, STORED)
+    need = Need(twin_id, period, Take.LAST, REPORTS_EXAMINED + 1, key.removeprefix(SERIES_PREFIX))
+    if is_series(key) and (moved := moved_extent(view, replace(need, height=view.height))):
+        # Mostly one device records for a twin. Then the lake would add nobody.
+        are_all = count + moved.most <= REPORTS_EXAMINED
+        count += moved.least
+        is_clear = are_all or (count > REPORTS_EXAMINED and len(texts) == 1)
+        if not (is_clear and _were_recorded_by(view, twin_id, moved.versions, texts)):
+            texts, count = _last_reports(view, twin_id, key, period, need)
+    authors = {author for text in texts for author in text.split()}
+    authors |= corrections.authors_in(view, twin_id, key, period)
+    series = bindings.find(view, twin_id, key)
+    private = fleet.reporters(view, [series], period).values() if series else ()
+    authors.update(*(each.authors for each in private))
+    is_complete = count <= REPORTS_EXAMINED and all(it.complete for it in private)
+    return Reporters(tuple(sorted(authors)), is_complete)
+
+
+def _last_reports(
+    view: View, twin_id: str, key: str, period: Period, need: Need
+) -> tuple[list[str], int]:
+    """Returns the authors of the values that are examined, and their number, plus 1 for more."""
+    rows, update = Rows.logged(view, key, need), alias(schema.updates, "reporters_in")
     time_us = rows.table.c.time_us
     source = rows.table.c.version if is_series(key) else rows.table.c.authors
     newest = rows.of(twin_id, source).where(period.includes(time_us)).order_by(time_us.desc())
@@ -392,18 +425,25 @@ def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporter
         query = select(update.c.authors).where(
             update.c.twin_id == twin_id, update.c.version.in_(query)
         )
-    authors = {author for (text,) in view.rows(query.distinct()) for author in text.split()}
-    authors |= corrections.authors_in(view, twin_id, key, period)
-    more = view.row(newest.offset(REPORTS_EXAMINED).limit(1))
-    series = bindings.find(view, twin_id, key)
-    private = fleet.reporters(view, [series], period).values() if series else ()
-    authors.update(*(each.authors for each in private))
-    return Reporters(tuple(sorted(authors)), more is None and all(it.complete for it in private))
+    counted = select(func.count()).select_from(newest.limit(REPORTS_EXAMINED + 1).subquery())
+    return [text for (text,) in view.rows(query.distinct())], view.scalar(counted)
+
+
+def _were_recorded_by(view: View, twin_id: str, versions: range, authors: list[str]) -> bool:
+    """Returns whether nobody else recorded samples in some versions; False for too many."""
+    update = schema.updates.c
+    others = select(update.version).filter_by(
+        twin_id=twin_id, kind=EventKind.SAMPLES_RECORDED.value
+    )
+    others = others.where(
+        update.version.between(versions[0], versions[-1]), update.authors.not_in(authors)
+    )
+    return len(versions) <= 10 * REPORTS_EXAMINED and not view.row(others.limit(1))
 
 
 def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
     """Returns the first and last time of a key's values in a period, ignoring rights."""
-    rows = Rows.logged(view, key)
+    rows = Rows.logged(view, key, *first_and_last(twin_id, period))
     time_us = rows.table.c.time_us
     times = rows.of(twin_id, time_us).where(period.includes(time_us)).limit(1)
     ends = (times.order_by(order).scalar_subquery() for order in (time_us, time_us.desc()))

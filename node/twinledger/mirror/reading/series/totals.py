@@ -17,6 +17,9 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+)
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.log import Log
@@ -152,7 +155,7 @@ def _records(view: View, keys: list[bytes]) -> dict[bytes, bytes]:
 
 
 def _of_samples(view: View, twin_id: str, series: str, period: Period) -> Totals:
-    rows = Rows.logged(view, SERIES_PREFIX + series)
+    rows = Rows.logged(view, SERIES_PREFIX + series, Need(twin_id, period))
     number, version = rows.table.c.number, rows.table.c.version
     figures = func.count(number), func.min(number), func.max(number)
     total = func.coalesce(func.sum(number), 0.0)

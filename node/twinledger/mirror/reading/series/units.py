@@ -16,6 +16,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+)
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
@@ -91,7 +95,7 @@ def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period)
     """Returns the eras from the first to the last that has numbers in a period."""
     if len(eras) == 1:
         return eras
-    rows, _ = numbers.logged()
+    rows, _ = numbers.logged(Need(twin_id, period, Take.ENDS))
     version, within = rows.table.c.version, period.includes(rows.table.c.time_us)
     query = rows.of(twin_id, func.min(version), func.max(version)).where(within)
     used = [index_at(eras, each) for each in numbers.view.row(query) if each is not None]

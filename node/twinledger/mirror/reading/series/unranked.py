@@ -27,6 +27,11 @@ from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    Take,
+    Twins,
+)
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection
@@ -135,7 +140,7 @@ class Absentees(NamedTuple):
             for model, own in parts.items():
                 dropped = (e for e in own.values() if e.kind == "telemetry" and e.path not in kept)
                 for each in islice(dropped, _SERIES_MAX) if kept and name not in own else ():
-                    has_samples = self._had(SERIES_PREFIX + each.path, change.twin_id)
+                    has_samples = self._had(SERIES_PREFIX + each.path, change.twin_id, ids)
                     renamed.update(self._first(had, change.text == model, has_samples))
         for twin_id in sorted(renamed)[:_NAMED_MAX]:
             rights.confirm(view, twin_id)
@@ -150,15 +155,15 @@ class Absentees(NamedTuple):
             yield reason, sorted(twin_ids)[: COUNTED_MAX + 1]
         for key, ids in self.holders.items():
             (twin_id,) = ids.selected_columns
-            counted, _ = Numbers(self.view, key, self.boolean).logged()
-            has_values = self._has(Rows.logged(self.view, key), twin_id)
+            counted, _ = Numbers(self.view, key, self.boolean).logged(self._any(ids))
+            has_values = self._has(Rows.logged(self.view, key, self._any(ids)), twin_id)
             uncounted = ~self._has(counted, twin_id)
             private = [*self.private.series]
             public = [twin_id.not_in(listed_ids(self.view, private))] if private else []
             for series in () if is_series(key) else filter(is_series, self.holders):
                 yield (
                     UnrankedReason.SHADOWED,
-                    self._first(ids, uncounted, self._had(series, twin_id)),
+                    self._first(ids, uncounted, self._had(series, twin_id, ids)),
                 )
             yield UnrankedReason.NO_NUMBERS, self._first(ids, has_values, uncounted)
             yield UnrankedReason.NO_VALUES, self._first(ids, ~has_values, *public)
@@ -188,7 +193,7 @@ class Absentees(NamedTuple):
         hidden = or_(*(~rights.reads(view, twin_id, key) for key in keys))
         yield UnrankedReason.UNREADABLE, self._first(ids, hidden)
         yield UnrankedReason.PRIVATE, self._first(ids, private.exists())
-        had_values = self._first(ids, or_(*(self._had(key, twin_id) for key in keys)))
+        had_values = self._first(ids, or_(*(self._had(key, twin_id, ids) for key in keys)))
         series = next(filter(is_series, keys), None)
         declared = declarations.of_path(view, series, None) if series else {}
         models = {model for each in declared.values() for model in each}
@@ -227,13 +232,16 @@ class Absentees(NamedTuple):
             change.withdrawn,
             self.period.includes(change.time_us),
             change.twin_id.in_(ids),
-            ~self._has(Rows.logged(view, key), change.twin_id),
+            ~self._has(Rows.logged(view, key, self._any(ids)), change.twin_id),
         )
 
-    def _had(self, key: str, twin_id: Sql) -> Sql:
+    def _had(self, key: str, twin_id: Sql, among: Twins) -> Sql:
         """Returns the condition that a twin has readable values at a key in the period."""
-        has_values = self._has(Rows.logged(self.view, key), twin_id)
+        has_values = self._has(Rows.logged(self.view, key, self._any(among)), twin_id)
         return and_(rights.reads(self.view, twin_id, key), has_values)
+
+    def _any(self, twins: Twins) -> Need:
+        return Need(twins, self.period, Take.ANY)
 
     def _has(self, rows: Rows, twin_id: Sql) -> Sql:
         time_us = rows.table.c.time_us

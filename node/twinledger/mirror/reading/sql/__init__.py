@@ -4,5 +4,5 @@ Read in this order: `aliases`, `rights` (who reads what), `lookups` (one value a
 `typed_lookups` (tests of values now), `changed_twins` (in the past) and `search_words`,
 `selecting` (the twins of a filter), `sorting` (their order), `large_values` (a bound on
 memory), `fetching` (values with their origins), `periods` and `buckets` (statistics over time), and
-`counters` (what a meter's readings mean).
+`counters` (what a meter's readings mean). `old_samples` fetches samples that have moved to a lake.
 """

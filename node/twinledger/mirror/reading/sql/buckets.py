@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import cache, partial
-from itertools import chain, groupby
+from itertools import chain, groupby, pairwise, starmap
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -22,9 +22,16 @@ from twinledger.inputs.units import SAME, Conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late
-from twinledger.mirror.reading.answers import Bucket
+from twinledger.mirror.reading.answers import Bucket, is_series
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, CounterKind, Event, exact
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+    Twins,
+    first_and_last,
+)
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
 from twinledger.mirror.reading.sql.private.log import Log
 
@@ -86,7 +93,7 @@ def _with_private(
 ) -> Bucket:
     """Returns a bucket that has both kinds of samples."""
     part = Period(max(public.from_us, period.from_us), min(public.to_us, period.to_us))
-    rows, _ = numbers.logged()
+    rows, _ = numbers.logged(*first_and_last(log.series.twin_id, part))
     time_us = rows.table.c.time_us
     query = rows.of(log.series.twin_id, func.min(time_us), func.max(time_us))
     first_us, last_us = numbers.view.row(query.where(part.includes(time_us)))
@@ -100,13 +107,50 @@ def _with_private(
 def _public_buckets(
     numbers: Numbers, twin_id: str, period: Period, around: Callable[[int], tuple[int, int]]
 ) -> Iterator[Bucket]:
-    totals, execute = numbers.have_totals(twin_id), numbers.view.connection.execute
+    totals = numbers.have_totals(twin_id)
+    read = partial(_read_buckets, numbers, twin_id, around, totals)
+    old_us = numbers.view.moved_before_us if is_series(numbers.key) else None
+    if old_us is None or max(period.from_us, 0) >= min(old_us, period.to_us):
+        yield from read(period, [STORED])
+        return
+
+    def of_one(part: Period) -> list[Need]:
+        singles = (Need(twin_id, each) for name, each in pieces(part, totals=totals) if not name)
+        return [*singles, *first_and_last(twin_id, part)]
+
+    def splits_hour(hour_us: int) -> bool:
+        return not totals or around(hour_us)[1] < hour_us + HOUR_US
+
+    # The first and the last old bucket go apart, because those between seldom need the lake.
+    second_us = around(max(period.from_us, 0))[1]
+    borders = second_us, *(max(second_us, it) for it in around(min(old_us, period.to_us) - 1))
+    ends = period.from_us, *(min(each, period.to_us) for each in borders), period.to_us
+    first, between, last, recent = starmap(Period, pairwise(ends))
+    for part, needs in (
+        (first, of_one(first)),
+        (between, [Need(twin_id, between, Take.ENDS, splits_hour=splits_hour)]),
+        (last, of_one(last)),
+        (recent, [STORED]),
+    ):
+        if part.from_us < part.to_us:
+            yield from read(part, needs)
+
+
+def _read_buckets(
+    numbers: Numbers,
+    twin_id: str,
+    around: Callable[[int], tuple[int, int]],
+    totals: bool,
+    period: Period,
+    needs: Sequence[Need],
+) -> Iterator[Bucket]:
+    execute = numbers.view.connection.execute
     # Where blocks are missing, an hour may have totals but no samples.
     from_us, to_us = around(0)
     by_hours = totals and numbers.view.history_from > 1 and to_us - from_us >= HOUR_US
     sources = ["", "hour"] if by_hours else [""]
-    following = [_following(numbers.source(name), twin_id, period) for name in sources]
-    statement = cache(partial(_statement, numbers, twin_id))
+    following = [_following(numbers.source(name, *needs), twin_id, period) for name in sources]
+    statement = cache(partial(_statement, numbers, twin_id, needs))
     query = cache(lambda names: statement(names).add_columns(*following))
     times: Sequence[int | None] = execute(select(*following), {"end": period.from_us}).one()
     while known := [each for each in times if each is not None]:
@@ -131,16 +175,19 @@ def _following(source: Source, twin_id: str, period: Period) -> Sql:
     return times.order_by(time_us).limit(1).scalar_subquery()
 
 
-def _statement(numbers: Numbers, twin_id: str, names: Sequence[str]) -> Select[Any]:
+def _statement(
+    numbers: Numbers, twin_id: str, needs: Sequence[Need], names: Sequence[str]
+) -> Select[Any]:
     """Returns the query for the figures of a bucket whose pieces come from these sources."""
+    sources = (numbers.source(name, *needs) for name in names)
     parts = [
         rows.of(twin_id, *statistics).where(
             time_us >= _bound(f"from_{index}"), time_us < _bound(f"to_{index}")
         )
-        for index, (rows, time_us, statistics) in enumerate(map(numbers.source, names))
+        for index, (rows, time_us, statistics) in enumerate(sources)
     ]
     counts, minima, maxima, sums = union_all(*parts).subquery().c
-    rows, number = numbers.logged()
+    rows, number = numbers.logged(*needs)
     time_us, order = rows.table.c.time_us, rows.order()
     one = rows.of(twin_id, number).where(time_us >= _bound("start"), time_us < _bound("end"))
     ends = (one.order_by(*by).limit(1) for by in (order, [each.desc() for each in order]))
@@ -162,7 +209,7 @@ def in_unit(bucket: Bucket, change: Conversion) -> Bucket:
 def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
     """Returns the times of the numbers that bound the increase in a period."""
     counted = Period.of(*(each + _lag_us(numbers) for each in period))
-    rows, _ = numbers.logged()
+    rows, _ = numbers.logged(Need(twin_id, Period.of(None, counted.from_us), Take.LAST))
     time_us = rows.table.c.time_us
     earlier = rows.of(twin_id, time_us).where(time_us < counted.from_us)
     previous_us = numbers.view.scalar(earlier.order_by(time_us.desc()).limit(1))
@@ -178,7 +225,7 @@ def has_numbers(numbers: Numbers, twin_id: str, period: Period) -> bool:
     """Returns whether the mirror has any of a twin's numbers in a period."""
     if (log := Log.of_numbers(numbers, twin_id)) and (sums := log.sums(period)) and sums.numbers:
         return True
-    rows, _ = numbers.logged()
+    rows, _ = numbers.logged(Need(twin_id, period, Take.ANY))
     time_us = rows.table.c.time_us
     query = rows.of(twin_id, time_us).where(period.includes(time_us))
     return numbers.view.scalar(query.order_by(time_us.desc()).limit(1)) is not None
@@ -255,11 +302,20 @@ def with_increases(
     return [by_start[each] for each in sorted(by_start)], doubts
 
 
+def counter_needs(twins: Twins, period: Period, versions: range) -> list[Need]:
+    """Returns the needs for the readings of a period, and for those that explain them."""
+    return [
+        Need(twins, Period.of(None, period.from_us), Take.LAST, CONTEXT, versions=versions),
+        Need(twins, period),
+        Need(twins, Period.of(period.to_us, None), Take.FIRST, CONTEXT, versions=versions),
+    ]
+
+
 def _readings(
     numbers: Numbers, twin_id: str, reach: Reach, *, is_long: bool
 ) -> tuple[Sequence[int], Sequence[float]]:
     """Returns the last number of each time in a reach, and of the `CONTEXT` times on each side."""
-    rows, number = numbers.logged()
+    rows, number = numbers.logged(*counter_needs(twin_id, reach.period, reach.versions))
     time_us, version, (from_us, to_us) = rows.table.c.time_us, rows.table.c.version, reach.period
     known = version >= reach.versions.start, version < reach.versions.stop
     times = rows.of(twin_id, time_us).where(*known).distinct().limit(CONTEXT)

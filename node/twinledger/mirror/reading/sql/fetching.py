@@ -20,7 +20,7 @@ _ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
 
 def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
     """Returns the readable values at one key, by twin."""
-    twin = alias(schema.twins, "values")
+    moment, twin = moment.among(tuple(ids), key), alias(schema.twins, "values")
     if moment.from_history and not is_series(key):
         readable = rights.reads(moment.view, twin.c.twin_id, key)
         return dict(past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable))

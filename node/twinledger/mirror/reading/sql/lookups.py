@@ -5,7 +5,7 @@ the plan of a query is the one that its author wrote, with or without statistics
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple, Self, TypeAlias
 
 from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select, true
@@ -15,6 +15,12 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import bindings, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.old_samples import (
+    STORED,
+    Need,
+    Take,
+    Twins,
+)
 from twinledger.mirror.reading.view import View
 
 Pick: TypeAlias = Callable[[FromClause], Sql]
@@ -65,12 +71,20 @@ class Rows(NamedTuple):
         return cls(table, table.c.name == key.removeprefix(SERIES_PREFIX))
 
     @classmethod
-    def logged(cls, view: View, key: str) -> Self:
-        """Returns every value that twins had at a property or series, up to the view's height."""
+    def logged(cls, view: View, key: str, need: Need, *more: Need) -> Self:
+        """Returns the values that twins had at a property or series, up to the view's height.
+
+        Of a series it may have only the needed ones. The needs get its name and that height here.
+        """
         series = None
         where: Sql = true()
         if is_series(key):
-            table, series = sample_values.at_height(view, "logged"), key.removeprefix(SERIES_PREFIX)
+            series = key.removeprefix(SERIES_PREFIX)
+            needs = (
+                replace(each, series=series, height=min(each.height, view.height))
+                for each in (need, *more)
+            )
+            table = sample_values.at_height(view, "logged", needs)
         else:
             table = alias(schema.changes, "logged")
             is_new = or_(table.c.copied_at_height.is_(None), original_version(table).is_(None))
@@ -108,11 +122,15 @@ class Moment:
         view: The view.
         from_history: Whether values are looked up in the history tables, not in the state tables.
         time_us: The effective time, or None.
+        twins: The only twins whose samples are looked up. It spares fetching others from the lake.
+        series: Likewise, the only series.
     """
 
     view: View
     from_history: bool
     time_us: int | None = None
+    twins: Twins = None
+    series: str | None = None
 
     @classmethod
     def of(cls, view: View, time_us: int | None = None) -> Self:
@@ -120,6 +138,10 @@ class Moment:
         if time_us is None:
             return cls(view, view.is_past)
         return cls(view, True, clamped(time_us))
+
+    def among(self, twins: Twins, key: str | None = None) -> Self:
+        """Returns the moment for queries about only some twins, and perhaps only one key."""
+        return replace(self, twins=twins, series=key and key.removeprefix(SERIES_PREFIX))
 
     def value(self, twin_id: Sql, keys: Sequence[str], pick: Pick) -> Sql:
         """Returns `pick` of the first key that has a readable value; NULL if none has."""
@@ -139,7 +161,8 @@ class Moment:
             for key in keys
             if bindings.may_be_private(self.view, key)
         )
-        return or_(self.value(twin_id, keys, lambda table: table.c.height).is_not(None), *private)
+        stored = self.among(STORED.twins)  # each moved sample follows one that has stayed
+        return or_(stored.value(twin_id, keys, lambda table: table.c.height).is_not(None), *private)
 
     def field(self, twin_id: Sql, name: str) -> Sql:
         """Returns a twin's `model`, `owner` or `retired`; NULL before its creation."""
@@ -170,7 +193,10 @@ class Moment:
 
         It is as it was signed, so it can be an int where the series' record had the equal double.
         """
-        sample = sample_values.at_height(self.view, "sample")
+        until = INT_MIN, INT_MAX if self.time_us is None else self.time_us + 1
+        series = name if isinstance(name, str) else self.series
+        need = Need(self.twins, until, Take.LAST, series=series, height=self.view.height)
+        sample = sample_values.at_height(self.view, "sample", [need])
         rows = Rows(sample, sample.c.height <= self.view.height, name)
         query = rows.of(twin_id, pick(sample))
         if self.time_us is not None:

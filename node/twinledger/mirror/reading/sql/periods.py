@@ -5,7 +5,7 @@ beyond 1e280, does not: its sums could overflow.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, Self
 
 from sqlalchemy import Double, and_, case, false, func, literal
@@ -17,6 +17,12 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped
+from twinledger.mirror.reading.sql.old_samples import (
+    Kind,
+    Need,
+    Take,
+    Twins,
+)
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_MAGNITUDE_MAX
 
@@ -72,9 +78,10 @@ class Numbers:
     boolean: bool = False
     conversions: tuple[tuple[int, Conversion], ...] = ()
 
-    def logged(self) -> tuple[Rows, Sql]:
-        """Returns the rows that count, and the number of each."""
-        rows = Rows.logged(self.view, self.key)
+    def logged(self, *needs: Need) -> tuple[Rows, Sql]:
+        """Returns the rows that count, and the number of each. It takes at least one need."""
+        kind = Kind.BOOLEANS if self.boolean else Kind.NUMBERS
+        rows = Rows.logged(self.view, self.key, *(replace(each, kind=kind) for each in needs))
         column = rows.table.c
         number: Sql = column.number
         counts: Sql = number.is_not(None)
@@ -87,9 +94,10 @@ class Numbers:
             number = converted(number, column.version, self.conversions)
         return rows._replace(where=and_(rows.where, counts)), number
 
-    def has_others(self, twin_id: Sql | str, period: Period) -> Sql:
+    def has_others(self, twin_id: Sql | str, among: Twins, period: Period) -> Sql:
         """Returns the condition that a twin has values of another type in a period, but null."""
-        rows = Rows.logged(self.view, self.key)
+        kind = Kind.NO_BOOLEANS if self.boolean else Kind.NO_NUMBERS
+        rows = Rows.logged(self.view, self.key, Need(among, period, Take.ANY, kind=kind))
         column = rows.table.c
         other = column.type != "bool" if self.boolean else column.number.is_(None)
         others = rows.of(twin_id, column.time_us).where(other, column.type != "null")
@@ -119,10 +127,10 @@ class Numbers:
         series = Rows.current(self.key)
         return bool(self.view.scalar(series.of(twin_id, series.table.c.height <= self.view.height)))
 
-    def source(self, name: str) -> Source:
-        """Returns the totals of each `day` or `hour`, or for no name the values themselves."""
+    def source(self, name: str, *needs: Need) -> Source:
+        """Returns the totals of each `day` or `hour`, or for no name the needed values."""
         if not name:
-            rows, number = self.logged()
+            rows, number = self.logged(*needs)
             statistics = func.count(), func.min(number), func.max(number), func.sum(number)
             return Source(rows, rows.table.c.time_us, statistics)
         table = alias(schema.totals, "source")

@@ -2,17 +2,24 @@
 
 The table has the newest values, and keeps the rows of withdrawn samples. So queries read it through
 this module. On a ledger without corrections they get the plain table.
+
+Old samples may have moved to the lake, so each query states which it needs: see `old_samples`.
 """
 
+from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
-from sqlalchemy import FromClause, and_, func, literal, null, select, union_all
+from sqlalchemy import FromClause, Table, and_, func, literal, null, select, union_all
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.corrected_samples import same_sample, with_earlier_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.old_samples import (
+    Need,
+    table_for,
+)
 from twinledger.mirror.reading.view import View
 
 _CORRECTIONS: Final = schema.corrections.c
@@ -24,22 +31,26 @@ def corrected_height(view: View) -> int:
     return view.once("corrected_height", lambda: view.scalar(query) or 0)
 
 
-def at_height(view: View, role: str, height: int | None = None) -> FromClause:
+def at_height(
+    view: View, role: str, needs: Iterable[Need], height: int | None = None
+) -> FromClause:
     """Returns the samples as the corrections up to a height left them; by default the view's.
 
     It has later samples too. `role` is as for `alias`.
     """
     height = view.height if height is None else height
+    table = table_for(view, needs)
     if corrected_height(view) > height:
-        return _earlier(role, "height", height)
-    return _newest(role) if corrected_height(view) else alias(schema.sample_rows, role)
+        return _earlier(table, role, "height", height)
+    return _newest(table, role) if corrected_height(view) else alias(table, role)
 
 
-def at_version(view: View, role: str, version: int) -> FromClause:
+def at_version(view: View, role: str, need: Need, version: int) -> FromClause:
     """Returns one twin's samples as the corrections up to its version left them, as `at_height`."""
+    table = table_for(view, [need])
     if corrected_height(view):
-        return _earlier(role, "version", version)
-    return alias(schema.sample_rows, role)
+        return _earlier(table, role, "version", version)
+    return alias(table, role)
 
 
 def corrected_version(view: View, sample: FromClause) -> Sql:
@@ -76,17 +87,17 @@ def series_at_height(view: View, role: str) -> FromClause:
 
 
 @cache
-def _newest(role: str) -> FromClause:
-    rows = alias(schema.sample_rows, role)
+def _newest(table: Table, role: str) -> FromClause:
+    rows = alias(table, role)
     result = select(rows).where(_counts(rows.c.type)).subquery()
     len(result.c)  # as in `alias`
     return result
 
 
-def _earlier(role: str, clock: str, reading: int) -> FromClause:
+def _earlier(table: Table, role: str, clock: str, reading: int) -> FromClause:
     replaced = alias(schema.replaced_samples, role)
     held = and_(replaced.c[f"since_{clock}"] <= reading, replaced.c[f"corrected_{clock}"] > reading)
-    query = with_earlier_values(alias(schema.sample_rows, role), replaced, held)
+    query = with_earlier_values(alias(table, role), replaced, held)
     return query.where(_counts(query.selected_columns.type)).subquery()
 
 
