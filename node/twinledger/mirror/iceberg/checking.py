@@ -195,7 +195,7 @@ def _are_equal(one: Iterator[pa.Table], other: Iterator[pa.Table]) -> bool:
     left, right = next(one, None), next(other, None)
     while left is not None and right is not None:
         count = min(len(left), len(right))
-        if not left[:count].equals(right[:count]):
+        if not left[:count].equals(right[:count].cast(left.schema)):
             return False
         left = left[count:] if count < len(left) else next(one, None)
         right = right[count:] if count < len(right) else next(other, None)

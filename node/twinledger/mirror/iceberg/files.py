@@ -1,6 +1,7 @@
 """The tables' columns, and their rows as Parquet files and back.
 
 In memory a row begins as in `mirror.lake`, with `time_us`. A file has a timestamp `time` instead.
+Labels that are written can be dictionary arrays, which is faster and gives the same columns.
 """
 
 import io
@@ -31,7 +32,8 @@ CORRECTIONS: Final = pa.schema(
 """The first four columns name the sample. Height, value and author are the correction's."""
 _FIRST: Final = ("twin", "series", "time_us", "number", "unit", "text", "json", "type", "author")
 _LAST: Final = ("slot", "segment", "position")
-_DELTAS: Final = ("time", "height", *_LAST)
+_DELTAS: Final = dict.fromkeys(("height", *_LAST), "DELTA_BINARY_PACKED")
+_TRIAL_ROWS: Final = 1 << 15
 _BOUNDED: Final = ("slot", "time_us", "height", "twin")
 _FILE_BYTES: Final = 32 << 20
 _PART: Final = struct.Struct(">QQQ16s")
@@ -59,30 +61,54 @@ def encode(
     """Yields the files of a run, each with its content; none if there is no row."""
     groups, run = row_groups(tables), run or secrets.token_hex(8)
     for position, first in enumerate(groups):
-        file, content = _encode(table_name, day, chain([first], groups), divides)
+        file, content = _encode(table_name, day, first, groups, divides)
         yield file._replace(run=run, position=position), content
 
 
+def _time_encoding(group: pa.Table) -> str:
+    """Tries both. Differences suit a steady clock; plain times compress where series share them."""
+    times = group.select(["time_us"])[:_TRIAL_ROWS]
+
+    def size(encoding: Any) -> int:
+        output = io.BytesIO()
+        parquet.write_table(
+            times, output, compression="zstd", use_dictionary=False, column_encoding=encoding
+        )
+        return output.tell()
+
+    return min(("DELTA_BINARY_PACKED", "PLAIN"), key=size)
+
+
+def _bounds(column: Any) -> Iterable[Any]:
+    if pa.types.is_dictionary(column.type):
+        column = pc.unique(column).dictionary_decode()
+    return list(pc.min_max(column).as_py().values())
+
+
 def _encode(
-    table_name: str, day: int, groups: Iterable[pa.Table], divides: bool
+    table_name: str, day: int, head: pa.Table, rest: Iterable[pa.Table], divides: bool
 ) -> tuple[LakeFile, bytes]:
-    schema, output, rows = stored_schema(table_name), io.BytesIO(), 0
+    schema = pa.schema(
+        each.with_type(head[each.name].type) if each.name in LABELS else each
+        for each in stored_schema(table_name)
+    )
+    encodings, output, rows = _DELTAS | {"time": _time_encoding(head)}, io.BytesIO(), 0
     bounds: dict[str, list[Any]] = {name: [] for name in _BOUNDED}
     ends: list[Any] = []
     options: dict[str, Any] = {
-        "use_dictionary": [name for name in schema.names if name not in _DELTAS],
-        "column_encoding": dict.fromkeys(_DELTAS, "DELTA_BINARY_PACKED"),
+        "use_dictionary": [name for name in schema.names if name not in encodings],
+        "column_encoding": encodings,
         "write_statistics": ["twin", "time", "height", "slot"],
         "max_rows_per_page": GROUP_ROWS,
         "store_schema": False,
     }
     with parquet.ParquetWriter(output, schema, compression="zstd", **options) as writer:
         writer.add_key_value_metadata({"twinledger.salt": secrets.token_hex(16)})
-        for group in groups:
+        for group in (each.unify_dictionaries() for each in chain([head], rest)):
             stored = group.rename_columns({"time_us": "time"}).select(schema.names)
             writer.write_table(stored.cast(schema))
             for name, seen in bounds.items():
-                seen.extend(pc.min_max(group[name]).as_py().values())
+                seen.extend(_bounds(group[name]))
             rows += len(group)
             ends.append((output.tell(), *bounds["slot"][-2:]))
             if divides and (len(ends) > FILE_GROUPS or output.tell() > _FILE_BYTES):

@@ -1,7 +1,7 @@
 """Gives public and private rows alike their names, their units and their corrected values."""
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Any, Final
 
@@ -36,7 +36,7 @@ def labels(
     clock: str,
     moments: Any,
 ) -> list[Any]:
-    """Returns the columns twin, series and unit for a column of slots.
+    """Returns the columns twin, series and unit for a column of slots, as dictionary arrays.
 
     The unit is that of the twin's model before each row's moment: a "version" or a "height".
     """
@@ -44,15 +44,18 @@ def labels(
     names = list(map(name_of, coded.dictionary.to_pylist()))
     eras = _eras(connection, names, clock)
 
-    def spread(values: Sequence[object], kind: pa.DataType) -> Any:
-        return pa.array(values, kind).take(coded.indices)
-
-    units = spread([each[0][1] for each in eras], pa.string())
+    units = spread([each[0][1] for each in eras], coded)
     for number in range(1, max(map(len, eras), default=0)):
         starts, later = zip(*(each[min(number, len(each) - 1)] for each in eras), strict=True)
-        has_begun = pc.less(spread(starts, pa.int64()), moments)
-        units = pc.if_else(has_begun, spread(later, pa.string()), units)
-    return [*(spread([each[part] for each in names], pa.string()) for part in (0, 1)), units]
+        has_begun = pc.less(pa.array(starts, pa.int64()).take(coded.indices), moments)
+        choices = (each.dictionary_decode() for each in (spread(later, coded), units))
+        units = pc.if_else(has_begun, *choices).dictionary_encode()
+    return [*(spread([each[part] for each in names], coded) for part in (0, 1)), units]
+
+
+def spread(texts: Iterable[str | None], coded: Any) -> Any:
+    """Returns a dictionary array like another, given a text for each entry of its dictionary."""
+    return pa.array(texts, pa.string()).dictionary_encode().take(coded.indices)
 
 
 def _eras(

@@ -21,7 +21,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE_CORRECTIONS, PRIVATE_SAMPLES
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.iceberg.files import CORRECTIONS, SAMPLES
-from twinledger.mirror.iceberg.labels import corrected, labels
+from twinledger.mirror.iceberg.labels import corrected, labels, spread
 from twinledger.mirror.lake.holding import is_on_chain
 from twinledger.mirror.lake.integrity import require_intact
 from twinledger.mirror.lake.keeping.rows import pc
@@ -87,13 +87,12 @@ class PrivateRows:
             is_sample = file.kind == Kind.SAMPLES
             rows = group if is_sample else group.filter(pc.is_valid(group["target_slot"]))
             segments = pc.dictionary_encode(rows["segment"].combine_chunks())
-            authors = pa.array(map(author, segments.dictionary.to_pylist()), pa.string())
             heights = rows["height" if is_sample else "target_height"]
             named = labels(self.connection, rows["slot"], self._name, "height", heights)
-            named.append(authors.take(segments.indices))
+            named.append(spread(map(author, segments.dictionary.to_pylist()), segments))
             if is_sample:
                 columns = [*rows.columns, *named, pa.nulls(len(rows), pa.int64())]
-                samples = pa.table(columns, schema=SAMPLES)
+                samples = pa.table(columns, names=SAMPLES.names)
                 yield samples if changes is None else corrected(samples, changes)
             else:
                 columns, at = _of_targets(rows).columns, CORRECTIONS.names.index("twin")
