@@ -19,10 +19,10 @@ from typing import Any, Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.canonical import INT_MAX, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database, refuse_when_late
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake import statements
@@ -46,7 +46,7 @@ from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.private.days import find_day
+from twinledger.twins.private.days import SegmentEntry, find_day
 from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, SERIES_SHIFT
 from twinledger.twins.records import Origin
 
@@ -55,6 +55,7 @@ Slots = Iterable[int] | None
 
 _THREADS: Final = 2
 _LISTED_MAX: Final = 1_000
+_COMPARED_MAX: Final = 100_000
 
 
 class Snapshot:
@@ -174,6 +175,24 @@ class Snapshot:
         if (named := self._binding(slot)) is None:
             raise LedgerError(Code.MIRROR_NOT_READY, "a series has only just become private")
         return self._entry(DayId(named[2].collection, time_us // DAY_US), segment).origin
+
+    def sole_authors(
+        self, collections: Iterable[str], from_us: int, to_us: int
+    ) -> tuple[IdentityName, ...]:
+        """Returns who signed each segment of a period's days; nobody if they differ or are many."""
+        days, first = (from_us // DAY_US, (to_us - 1) // DAY_US), None
+        query = "SELECT entry FROM segments WHERE collection = ? AND day BETWEEN ? AND ?"
+        rows = (row for each in collections for row in self._manifest.stream(query, each, *days))
+        for count, (raw,) in enumerate(rows):
+            if first is None:
+                first = SegmentEntry.decode(0, raw)
+                # The details begin with the authors. Decoding each would take far longer.
+                start = len(raw) - len(first.details)
+                signed = encode([*first.origin.authors])
+                prefix = raw[start : raw.index(signed, start) + len(signed)]
+            if count >= _COMPARED_MAX or not raw.startswith(prefix, start):
+                return ()
+        return first.origin.authors if first else ()
 
     def omissions(
         self,

@@ -1,9 +1,11 @@
 """A question about a few samples reads only the days that it needs."""
 
+from tests.support.execution.chain import signer
 from tests.unit.mirror.reading.private.tanks import T0, Site
+from twinledger.client import Role
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.reading.series import samples
+from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.sql.private.log import Log
@@ -34,3 +36,22 @@ def test_pages_counters_and_reporters_leave_distant_days_alone(tmp_path, monkeyp
         (distant,) = site.kept.lake.folder.glob(f"{T0 // DAY_US - 40}/samples*")
         distant.unlink()
         site.ask(ask)
+
+
+def test_a_ranking_of_whole_days_reads_no_samples_unless_their_authors_differ(tmp_path):
+    def authors(days: int):
+        ranked = site.ask(ranking.rank, "level", from_us=T0, to_us=T0 + days * DAY_US).twins
+        return {each.id: sorted(each.reporters.authors) for each in ranked}
+
+    with Site(tmp_path / "mirror.sqlite", tmp_path) as site:
+        device = signer("utility/gauge")
+        site.run(op.admit_identity(device.identity, device.key.public_key, Role.DEVICE))
+        site.run(op.create_twin("a"), op.create_twin("b"))
+        site.files.record({site.bind(each): [(T0, 1.5)] for each in "ab"})
+        site.files.record({site.slot("b"): [(T0 + DAY_US, 2.5)]}, device)
+        site.kept.catch_up()
+        site.kept.catch_up(HOUR_US)
+        assert authors(2) == {"a": ["utility/admin"], "b": ["utility/admin", "utility/gauge"]}
+        (file,) = site.kept.lake.folder.glob(f"{T0 // DAY_US}/samples*")
+        file.unlink()
+        assert authors(1) == {"a": ["utility/admin"], "b": ["utility/admin"]}

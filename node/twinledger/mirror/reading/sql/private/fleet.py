@@ -205,6 +205,12 @@ def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int
             min(_REPORTS_EXAMINED, _ALL_REPORTS_EXAMINED // len(series)),
             view.lake.origin,
         )
+        collections = {it.bindings[at].collection for it in series for at in it.readable}
+        if len(series) > 1 and (
+            authors := view.lake.sole_authors(collections, *in_calendar(period))
+        ):
+            figures = sums(view, series, period).items()
+            return {number: Reporters(authors, it.samples <= most) for number, it in figures}
         segment = f"[slot, time_us - time_us % {DAY_US}, segment]"
         query = f"""SELECT {SERIES}, list_distinct(arg_max({segment}, time_us, {most})),
             count(*) <= {most} FROM {outermost(view, slots, period, most + 1)} GROUP BY 1"""

@@ -32,6 +32,8 @@ ARRIVALS: Final = 1 << 62
 """Private samples are ordered as if their versions began here: all public ones came earlier."""
 _POSITION_BITS: Final = 24
 _CELLS_MAX: Final = 40_000
+_DENSE_CELLS_MAX: Final = 10_000
+"""Listing so many buckets, even empty ones, costs less than reading the samples once more."""
 
 
 class Logged(NamedTuple):
@@ -125,7 +127,9 @@ class Log:
             # Cells of about a bucket's length show where there are samples.
             length_us = max(end - start for start, end in (first, around(first.to_us)))
             grouping = f"GROUP BY time_us // {length_us} LIMIT {_CELLS_MAX + 1}"
-            cells = self._rows("min(time_us), max(time_us)", period, grouping)
+            cells = [(sums.earliest_us, sums.latest_us)]
+            if sums.latest_us - sums.earliest_us > length_us * min(sums.numbers, _DENSE_CELLS_MAX):
+                cells = self._rows("min(time_us), max(time_us)", period, grouping)
             if len(cells) > _CELLS_MAX:
                 detail = "far too many buckets; make them longer or the period shorter"
                 raise LedgerError(Code.BAD_REQUEST, detail)
