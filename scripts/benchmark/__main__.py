@@ -34,6 +34,7 @@ COMMANDS: Final = {
     "hostile": "hostile.main",
     "mirror": "mirror.main",
     "gaps": "mirror.gaps",
+    "lake": "lake.main",
     "audit": "parts.audits",
     "disk": "parts.disk",
     "models": "parts.models",

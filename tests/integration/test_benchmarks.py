@@ -163,3 +163,12 @@ def test_the_stream_of_each_language_is_measured_beside_the_sdks():
     outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
     rows = [line.split(" | ")[0] for line in outcome.stdout.splitlines() if line.startswith("| ")]
     assert rows == ["| client", "| python", "| go", "| typescript"]
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_a_mirror_exports_a_generated_history_and_answers_about_it():
+    arguments = ["lake", "--series=30", "--days=8", "--daily=12", "--rounds=1"]
+    outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
+    assert "agree with the generated data" in outcome.output, outcome.output
+    assert "REFUSED" not in outcome.output
