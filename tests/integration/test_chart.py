@@ -1,12 +1,7 @@
 """The chart's optional values, and a real mirror with the settings and files that they give it."""
 
-import os
 import shlex
 import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,14 +11,14 @@ import yaml
 from tests.support.certificates.web_certificate import write_certificate
 from tests.support.cli.pages import OPERATIONS, blocks_of
 from tests.support.cli.user import WITHIN_S, until
-from tests.support.containers.cluster import CHART, project, rendered
+from tests.support.containers.cluster import CHART, rendered
 from tests.support.containers.image import require
+from tests.support.containers.loopback import LocalPod, pod_of
 from tests.support.mirror.mirror_run import submit
 from tests.support.mirror.receiving import SECRET, Receiving
 from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.mock_provider import CLIENT_ID, CLIENT_SECRET, mock_provider
 from twinledger.client import Identity, Role, operations
-from twinledger.devnet.creation import free_ports
 
 pytestmark = pytest.mark.full
 
@@ -32,6 +27,7 @@ BASE = (
     "--set=image=x:1,ledgerConfigMap=ledger,node.id=a-1,node.keysSecret=k",
     "--set=mirror.enabled=true,mirror.identitySecret=identity",
     "--set=connector.enabled=true,connector.identitySecret=connector,connector.settings=#",
+    "--set=kafka.enabled=true,kafka.identitySecret=kafka,kafka.settings=#",
 )
 SSO = """
 issuer = "{}"
@@ -49,11 +45,7 @@ events = ["updates"]
 """
 
 
-def pod_of(objects: dict[tuple[str, str], Any], part: str) -> dict[str, Any]:
-    return objects["StatefulSet", f"a-{part}"]["spec"]["template"]["spec"]
-
-
-@pytest.mark.parametrize("part", ["node", "mirror", "connector"])
+@pytest.mark.parametrize("part", ["node", "mirror", "connector", "kafka"])
 def test_each_pod_takes_the_affinity_and_the_volumes_of_the_manual(part, tmp_path):
     (block,) = blocks_of(PAGE, "services-placement-and-further-volumes")
     given = {k: v for k, v in yaml.safe_load(block.text)["node"].items() if "Service" not in k}
@@ -63,6 +55,23 @@ def test_each_pod_takes_the_affinity_and_the_volumes_of_the_manual(part, tmp_pat
     assert pod["volumes"][-1:] == given["extraVolumes"]
     for container in pod["containers"] + (pod["initContainers"] if part == "node" else []):
         assert container["volumeMounts"][-1:] == given["extraVolumeMounts"]
+
+
+def test_a_lake_may_be_on_the_mirrors_volume_or_on_a_further_one():
+    mount = '--set-json=mirror.extraVolumeMounts=[{"name": "lake", "mountPath": "/srv/lake/"}]'
+    for folder in ("/var/lib/twinledger/tables", "/srv/lake"):
+        pod = pod_of(rendered("a", *BASE, mount, f"--set=mirror.lake={folder}"), "mirror")
+        assert {"name": "TWINLEDGER_MIRROR__LAKE", "value": folder} in pod["containers"][0]["env"]
+
+
+def test_kafka_needs_none_of_the_defaults_that_an_older_releases_values_lack():
+    assert ("StatefulSet", "a-kafka") not in rendered("a", BASE[0], "--set=kafka=null")
+    defaults = yaml.safe_load((CHART / "values.yaml").read_text())["kafka"]
+    objects = rendered("a", *(f"--set=kafka.{name}=null" for name in defaults), *BASE)
+    spec = objects["StatefulSet", "a-kafka"]["spec"]
+    assert spec["replicas"] == defaults["replicas"]
+    (claim,) = spec["volumeClaimTemplates"]
+    assert claim["spec"]["resources"]["requests"]["storage"] == defaults["storage"]
 
 
 def test_a_node_port_keeps_the_callers_addresses_unless_the_values_say_otherwise():
@@ -92,6 +101,10 @@ def test_a_node_port_keeps_the_callers_addresses_unless_the_values_say_otherwise
             "open to all",
         ),
         ("node.extraVolumes[0].name=state", "extraVolumes"),
+        ("kafka.identitySecret=", "kafka.identitySecret"),
+        ("kafka.settings=", "kafka.settings"),
+        ("connector.replicas=2", "replicas"),
+        ("mirror.lake=/tmp/tables", "mirror.lake"),
     ],
 )
 def test_values_that_cannot_work_together_are_refused(values, named):
@@ -102,61 +115,11 @@ def test_values_that_cannot_work_together_are_refused(values, named):
     assert named in done.stderr
 
 
-class MirrorPod:
-    """The mirror's pod as processes on loopback, with its file system below a folder."""
-
-    def __init__(self, root: Path, spec: dict[str, Any]) -> None:
-        self._root, self._spec = root, spec
-        (self._main,) = spec["containers"]
-        self._mounts = {each["name"]: each["mountPath"] for each in self._main["volumeMounts"]}
-        for path in self._mounts.values():
-            (root / path[1:]).mkdir(parents=True)
-        self.address, probes = (f"127.0.0.1:{each}" for each in free_ports(2))
-        self._replaced = {"0.0.0.0:7443": self.address, "0.0.0.0:7301": probes}
-        for path in ("/run/secrets", "/var/lib/twinledger", "/etc/twinledger"):
-            self._replaced[path] = f"{root}{path}"
-
-    def store(self, name: str, files: dict[str, str]) -> None:
-        """Sets a Secret or ConfigMap, which the pod must mount."""
-        (volume,) = (
-            each
-            for each in self._spec["volumes"]
-            if name
-            in (each.get("secret", {}).get("secretName"), each.get("configMap", {}).get("name"))
-        )
-        mode = volume.get("secret", {}).get("defaultMode", 0o644)
-        folder = self._root / self._mounts[volume["name"]][1:]
-        project(folder, {key: text.encode() for key, text in files.items()}, mode, os.getegid())
-
-    def _here(self, text: str) -> str:
-        for old, new in self._replaced.items():
-            text = text.replace(old, new)
-        return text
-
-    @contextmanager
-    def running(self) -> Iterator[None]:
-        subprocess.run([*map(self._here, self._spec["initContainers"][0]["command"])], check=True)
-        variables = {each["name"]: self._here(each["value"]) for each in self._main["env"]}
-        command, log = (
-            [sys.executable, "-m", "twinledger.cli", *self._main["args"]],
-            self._root / "log",
-        )
-        with (
-            log.open("w") as errors,
-            subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, stderr=errors) as pod,
-        ):
-            try:
-                assert b"serves at" in pod.stdout.readline(), log.read_text()
-                yield
-            finally:
-                pod.terminate()
-
-
 def test_the_mirror_signs_on_signs_and_posts_with_its_secrets_and_follows_their_changes(tmp_path):
     (block,) = blocks_of(PAGE, "single-sign-on-webhooks-and-signing")
     upgrade = shlex.split(block.text.replace("\\\n", "").partition("--reuse-values")[2])
     objects = rendered("a", *BASE, "--set=mirror.tlsSecret=tls", *upgrade)
-    pod = MirrorPod(tmp_path / "pod", pod_of(objects, "mirror"))
+    pod = LocalPod(tmp_path / "pod", pod_of(objects, "mirror"))
     certificate, tls_key = write_certificate(tmp_path)
     with (
         running_devnet(tmp_path / "D", 1) as net,

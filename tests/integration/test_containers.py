@@ -75,7 +75,8 @@ def type_section(section: str, type_line: Callable[[str], str]) -> str:
 
 
 def test_compose_publishes_ports_only_on_loopback() -> None:
-    ports = [port for each in compose_services().values() for port in each.get("ports", ())]
+    services = compose_services("kafka", "s3")
+    ports = [port for each in services.values() for port in each.get("ports", ())]
     assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
 
 

@@ -71,6 +71,12 @@ mirror:
   # with it do they get a port and a Service. `helm get notes` then shows how to publish.
   publicTlsSecret: ""
   publicService: { type: ClusterIP, port: 443, annotations: {}, loadBalancerSourceRanges: [] }
+  # Where it keeps Iceberg tables (docs/operations/lake.md): s3://BUCKET/PREFIX, or a folder on its
+  # volume, such as /var/lib/twinledger/tables, or on one of extraVolumeMounts.
+  lake: ""
+  # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and,
+  # unless the store is Amazon's, AWS_ENDPOINT_URL. Restart the mirror after a change.
+  lakeSecret: ""
   storage: 20Gi
   env: {}
   resources:
@@ -94,6 +100,29 @@ connector:
   env: {}
   resources:
     requests: { cpu: 250m, memory: 256Mi }
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# Connectors for your Kafka cluster (docs/connectors/kafka.md). They can run beside the one for MQTT.
+kafka:
+  enabled: false
+  # They share the partitions, so any beyond that number only stand by.
+  replicas: 1
+  # Required: a Secret whose `identity.key` is a device's key.
+  identitySecret: ""
+  # A Secret with the cluster's password, certificates and keys. It is mounted at /run/secrets/broker.
+  brokerSecret: ""
+  # Required: the connectors' TOML. The chart sets ledger.profile and metrics.listen.
+  settings: ""
+  # Each keeps only its profile, with the nodes' certificates that it has learnt.
+  storage: 1Gi
+  env: {}
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
   nodeSelector: {}
   tolerations: []
   affinity: {}

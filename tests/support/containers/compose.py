@@ -31,10 +31,11 @@ exec postgres -D . -c listen_addresses='*'
 """A stand-in for the entry point of PostgreSQL's image."""
 
 
-def compose_services() -> dict[str, Any]:
-    """Returns the services as Compose itself reads them."""
+def compose_services(*additions: str) -> dict[str, Any]:
+    """Returns the services as Compose itself reads them, with some further files."""
     require("docker-compose")
     options = ["--file", DEPLOY / "compose.yaml", "--profile", "cli"]
+    options += [f"--file={DEPLOY}/compose.{each}.yaml" for each in additions]
     return json.loads(output_of("docker-compose", *options, "config", "--format=json"))["services"]
 
 

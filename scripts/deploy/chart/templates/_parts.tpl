@@ -1,6 +1,6 @@
 {{/*
-What the node, the mirror and the connector share. Unless it says otherwise, a template takes
-(dict "top" $ "name" NAME), where NAME is one of the three and also the key of its values.
+What the node, the mirror and the connectors share. Unless it says otherwise, a template takes
+(dict "top" $ "name" NAME), where NAME is the key of its values.
 
 `helm upgrade --reuse-values` keeps the old chart's defaults, so any value that release 1.1.0 lacks
 may be missing.
@@ -41,7 +41,7 @@ metadata:
   name: {{ include "twinledger.name" . }}
   labels: {{- include "twinledger.labels" . | nindent 4 }}
 spec:
-  replicas: 1
+  replicas: {{ dig "replicas" 1 $values }}
   serviceName: {{ include "twinledger.name" . }}-probes
   # Otherwise a pod that is not ready would hold up the upgrade that repairs it.
   podManagementPolicy: Parallel
@@ -62,7 +62,7 @@ spec:
   template:
     metadata:
       labels: {{- include "twinledger.labels" . | nindent 8 }}
-      annotations: {{ merge (dict) (.annotations | default dict) $values.podAnnotations | toJson }}
+      annotations: {{ merge (dict) (.annotations | default dict) ($values.podAnnotations | default dict) | toJson }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -95,7 +95,7 @@ securityContext:
 
 {{/* Takes the chart's variables and then the user's, who may override them. */}}
 {{- define "twinledger.env" -}}
-{{- range $name, $value := mergeOverwrite (dict) (first .) (last .) }}
+{{- range $name, $value := mergeOverwrite (dict) (first .) (last . | default dict) }}
 - { name: {{ quote $name }}, value: {{ quote $value }} }
 {{- end }}
 {{- end }}

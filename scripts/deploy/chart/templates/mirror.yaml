@@ -19,6 +19,16 @@
   "TWINLEDGER_PROFILE" "/var/lib/twinledger/profile.toml"
   "TWINLEDGER_MIRROR__DIR" "/var/lib/twinledger/mirror"
   "TWINLEDGER_MIRROR__PROBES" "0.0.0.0:7301" }}
+{{- with $mirror.lake }}
+{{- $lasts := or (hasPrefix "s3://" .) (hasPrefix "/var/lib/twinledger/" (clean .)) }}
+{{- range $mirror.extraVolumeMounts }}
+{{- $lasts = or $lasts (hasPrefix (print (clean .mountPath) "/") (print (clean $mirror.lake) "/")) }}
+{{- end }}
+{{- if not $lasts }}
+{{- fail "Set mirror.lake to s3://BUCKET/PREFIX, or to a folder below /var/lib/twinledger or one of mirror.extraVolumeMounts." }}
+{{- end }}
+{{- $_ := set $settings "TWINLEDGER_MIRROR__LAKE" . }}
+{{- end }}
 {{- if $mirror.loginsSecret }}
 {{- $_ := set $settings "TWINLEDGER_MIRROR__LOGINS" "/run/secrets/logins/logins.json" }}
 {{- end }}
@@ -60,6 +70,10 @@
               valueFrom:
                 secretKeyRef: { name: {{ quote . }}, key: url }
             {{- end }}
+          {{- with $mirror.lakeSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           ports:
             - { name: probes, containerPort: 7301 }
             {{- if $mirror.tlsSecret }}
