@@ -60,7 +60,7 @@ class _Mirror(ExitStack):
     def wait(self, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while self._process.poll() is None and time.monotonic() < deadline:
-            with suppress(httpx2.ConnectError):  # it does not listen yet
+            with suppress(httpx2.TransportError):  # it is starting, or has just failed
                 if self.client.get("/readyz").is_success and condition():
                     return
             time.sleep(0.5)
