@@ -26,6 +26,8 @@ tasks = SparkSession.builder.getOrCreate().sparkContext.parallelize(ranges, part
 results = tasks.map(lambda heights: mirror("check", "--heights", heights)).collect()
 
 findings = sorted({" ".join(each.values()) for result in results for each in result["findings"]})
+if any(each["erased_files"] for each in results):
+    findings.append("The lake still has erased samples.")
 print(sum(each["compared_rows"] for each in results), "rows were compared with the mirror.")
 print(sum(each["uncompared_rows"] for each in results), "private rows were checked only by digest.")
 print("\n".join(findings) or "The lake is sound.")

@@ -4,6 +4,8 @@ import sys
 
 from pyspark.sql import SparkSession
 
+DOUBTS = "history-from", "damaged-files", "missing-segments", "disputed-days", "unconfirmed-days"
+
 series, start, end = sys.argv[1:]
 spark = SparkSession.builder.config("spark.sql.session.timeZone", "UTC").getOrCreate()
 
@@ -12,7 +14,7 @@ for name in ("public_samples", "private_samples"):
     table = f"twinledger.ledger.{name}"
     commit = spark.sql(f"SELECT * FROM {table}.snapshots ORDER BY committed_at DESC").first()
     print(f"{name}: up to block {commit.summary['twinledger.height']}")
-    for doubt in ("history-from", "missing-segments", "disputed-days", "unconfirmed-days"):
+    for doubt in DOUBTS:
         if count := int(commit.summary.get(f"twinledger.{doubt}", 0)):
             print(f"{name} may be incomplete: {doubt} {count}")
     parts.append(f"SELECT * FROM {table} VERSION AS OF {commit.snapshot_id}")

@@ -5,6 +5,7 @@ import io
 import itertools
 import json
 import re
+import shutil
 import signal
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -126,6 +127,33 @@ def test_a_lake_in_a_folder_has_the_proven_totals_and_can_be_dropped(tmp_path):
         user.type("mirror", "drop-lake", *mirror.where)
         assert not [*lake.rglob("*.parquet")]
         assert plant.status()["iceberg"] is None
+
+
+@pytest.mark.full
+def test_a_restored_mirror_leaves_the_lake_alone_until_it_adopts_it(tmp_path):
+    with plant_with(lake := tmp_path / "tables", tmp_path) as plant:
+        user, mirror = plant.user, plant.mirror
+        plant.settle(200, 400)
+        mirror.stop()
+        shutil.copytree(mirror.folder, tmp_path / "saved", ignore=shutil.ignore_patterns("lake"))
+        mirror.start()
+        plant.correct_and_erase()
+        plant.settle(200, 200)
+        mirror.stop()
+        mirror.folder.rename(tmp_path / "lost")
+        (tmp_path / "saved").rename(mirror.folder)
+        before = sorted(lake.rglob("*"))
+        assert "Lake not checked" in user.type("mirror", "check", *mirror.where)
+        user.fail("DATABASE_FOREIGN", "mirror", "drop-lake", *mirror.where)
+        mirror.start()
+        plant.warns("adopt-lake")
+        mirror.stop()
+        assert sorted(lake.rglob("*")) == before
+        user.type("mirror", "adopt-lake", *mirror.where)
+        mirror.start()
+        plant.settle(200, 200)
+        expected = plant.proven_totals("open", "kept")
+        until(lambda: duckdb_totals(lake) == expected, "the hints of the last commit")
 
 
 @pytest.fixture

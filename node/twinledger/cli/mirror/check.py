@@ -130,7 +130,7 @@ def _check_database(
         if repair and of_lake:
             click.echo("Start the mirror: it takes the damaged days of private samples again.")
     if with_tables and not report.finding_count and report.height is not None:
-        tables = iceberg.check_part(files, chain_id, None, repairs=repair)
+        tables = _check_tables(files, chain_id, repair=repair)
     if wants_json():
         parts = {name: asdict(it) for name, it in (("lake", lake), ("iceberg", tables)) if it}
         print_json(_report_json(checked, result) | parts)
@@ -148,6 +148,16 @@ def _check_database(
     if report.height is None and not repair:
         raise LedgerError(Code.MIRROR_NOT_READY, "only its history could be checked")
     return tables
+
+
+def _check_tables(files: Files, chain_id: bytes, *, repair: bool) -> "TablesCheck | None":
+    try:
+        return iceberg.check_part(files, chain_id, None, repairs=repair, is_sound=True)
+    except LedgerError as error:
+        if error.code is not Code.DATABASE_FOREIGN:
+            raise
+        print_warnings([f"Lake not checked: {error.message} That is usual for a backup."])
+        return None
 
 
 def _check(database: Database, connection: Connection) -> _Checked:

@@ -22,6 +22,9 @@ COMMANDS: Final = {
     "drop-lake": LazyCommand(
         f"{_HERE}.iceberg", "drop_lake", "mirror", "Delete a mirror's Iceberg tables."
     ),
+    "adopt-lake": LazyCommand(
+        f"{_HERE}.iceberg", "adopt_lake", "mirror", "Give a restored mirror its Iceberg tables."
+    ),
     "seal": LazyCommand(f"{_HERE}.lake", "seal", "mirror", "Seal your private samples now."),
     "retire": LazyCommand(
         f"{_HERE}.lake", "retire", "mirror", "Tell your node that a mirror is destroyed."

@@ -1,4 +1,4 @@
-"""`twinledger mirror drop-lake`, and what `run`, `check` and `status` do for Iceberg tables."""
+"""`mirror drop-lake` and `adopt-lake`, and the Iceberg tables in `run`, `check` and `status`."""
 
 import re
 from collections.abc import Iterator
@@ -19,9 +19,9 @@ from twinledger.cli.shell.output import print_json, print_table, spinner, time_t
 from twinledger.files.extras import missing_extra, needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.database import schema
+from twinledger.mirror.database import lake_index, schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX
 from twinledger.mirror.database.lake_index import FILES, PRIVATE_SAMPLES, PUBLIC_SAMPLES, read_state
@@ -29,7 +29,8 @@ from twinledger.mirror.database.stretches import boundary_us
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.iceberg import ownership
 from twinledger.mirror.iceberg.stores import open_store
-from twinledger.mirror.lake.copies import LINK_FILE, LakeLink
+from twinledger.mirror.lake.copies import LINK_FILE, LakeLink, Purge
+from twinledger.mirror.lake.manifest import FOLDER_NAME
 from twinledger.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ def _days_us(text: str) -> int:
 @click.option(
     "--abandon",
     is_flag=True,
-    help="Do not reach the store: it is gone, or you destroy its private samples yourself.",
+    help="Go on if the tables cannot be deleted: they are gone, or you destroy them yourself.",
 )
 def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
     """Deletes a stopped mirror's Iceberg tables, so that it can run without them or elsewhere.
@@ -77,14 +78,16 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
         require_mirror(database, chain_id)
         with closing(Writer(database, chain_id)) as writer:
             with database.reading() as snapshot:
-                lake = LakeLink.load(files.folder) or read_state(snapshot)
+                state = read_state(snapshot)
+            lake = state or LakeLink.load(files.folder)
             if lake is None:
                 raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
             with spinner("Bringing back old samples"):
                 writer.return_all_samples()
-            if not abandon:
-                with spinner("Deleting the tables"):
-                    ownership.release(open_store(lake.location), files.folder)
+            passed = (Code.LAKE_UNAVAILABLE, Code.DATABASE_FOREIGN) if abandon else ()
+            with spinner("Deleting the tables"), suppress_codes(*passed):
+                ownership.release(open_store(lake.location), state)
+                abandon = False
             writer.forget_lake()
             with errors_naming(files.folder):
                 (files.folder / LINK_FILE).unlink(missing_ok=True)
@@ -94,6 +97,33 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
         click.echo(f"Gave up {lake.location}. No erasure reaches it any more, so destroy it.")
     else:
         click.echo(f"Deleted the tables in {lake.location}.")
+
+
+@exampled_command("adopt-lake", example="twinledger mirror adopt-lake --profile auditor.toml")
+@mirror_options
+def adopt_lake(connection: Connection, files: Files) -> None:
+    """Gives a stopped mirror its Iceberg tables back, after its database was restored or replaced.
+
+    When it runs, it deletes from them what it does not have itself. Their last writer is shut out.
+    """
+    chain_id = connection.target.trusted.chain_id
+    with closing(Database.open(files.database)) as database:
+        require_mirror(database, chain_id)
+        with closing(Writer(database, chain_id)) as writer:
+            with database.reading() as snapshot:
+                state = read_state(snapshot)
+            if (lake := state or LakeLink.load(files.folder)) is None:
+                raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+            store, after = open_store(lake.location), ownership.renamed(state, lake.location)
+            ownership.read_marker(store)
+            with errors_naming(files.folder):
+                Purge().save(files.folder / FOLDER_NAME)
+            writer.commit_lake(lake_index.Commit(state, after))
+            ownership.stamp(store, after)
+    if wants_json():
+        print_json({"location": lake.location})
+    else:
+        click.echo(f"{lake.location} is this mirror's. Start the mirror.")
 
 
 def parse_heights(_context: object, _option: object, text: str | None) -> range | None:
@@ -107,9 +137,12 @@ def parse_heights(_context: object, _option: object, text: str | None) -> range 
 
 
 def check_part(
-    files: Files, chain_id: bytes, heights: range | None, *, repairs: bool
+    files: Files, chain_id: bytes, heights: range | None, *, repairs: bool, is_sound: bool = False
 ) -> "TablesCheck | None":
-    """Checks the tables, if there are any. If it `repairs`, the mirror will write them again."""
+    """Checks the tables, if there are any. If it `repairs`, the mirror will write them again.
+
+    `is_sound` says that the database was checked just now, so that it is right if the two differ.
+    """
     with closing(Database.open(files.database)) as database, ExitStack() as stack:
         require_mirror(database, chain_id)
         with database.reading(any_version=True) as snapshot:
@@ -121,6 +154,12 @@ def check_part(
         with spinner("Checking the lake"):
             result, repair = check_tables(database, files.folder, heights or ALL_HEIGHTS)
         if writer and result.findings:
+            if repair.after != repair.before and not is_sound:
+                raise LedgerError(
+                    Code.LAKE_DAMAGED,
+                    message="The lake differs from the database, and either may be wrong.",
+                    next_step="Repeat this without --only and --heights.",
+                )
             writer.commit_lake(repair)
     return result
 
@@ -136,11 +175,20 @@ def conclude(result: "TablesCheck", *, repairs: bool) -> None:
         files = plural(result.files, "file is", "files are")
         compared = plural(result.compared_rows, "row agrees", "rows agree")
         click.echo(f"In the lake, {files} as written, and {compared} with the mirror.")
+        click.echo(f"It has the blocks up to {min(result.public_height, result.private_height)}.")
+        if result.waiting_files:
+            click.echo(f"It has yet to get {plural(result.waiting_files, 'private file')}.")
         if result.uncompared_rows:
             others = plural(result.uncompared_rows, "private row")
             click.echo(f"Checked {others} only by digest: their source has changed or is not here.")
     if result.findings and not repairs:
         raise LedgerError(Code.LAKE_DAMAGED, plural(len(result.findings), "finding"))
+    if result.erased_files and not repairs:
+        raise LedgerError(
+            Code.MIRROR_NOT_READY,
+            message=f"The lake still has erased samples in {plural(result.erased_files, 'file')}.",
+            next_step="A running mirror removes them. Its status says what holds it up.",
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +218,7 @@ class TablesStatus:
             files = plural(self.damaged_files, "damaged file")
             yield f"The lake has {files}. A running mirror writes such files again."
         if folder.exists() and not (folder / LINK_FILE).exists():
-            yield f"This mirror does not keep {self.location} up to date. Name it with --lake."
+            yield f"Erasures wait until this mirror runs with --lake {self.location}."
 
 
 def tables_status(snapshot: Snapshot) -> TablesStatus | None:

@@ -78,8 +78,12 @@ class LakeFile(NamedTuple):
     @property
     def name(self) -> str:
         """Its path in the store."""
-        day = date(1970, 1, 1) + timedelta(self.day)
-        return f"{self.table_name}/data/{day}/{self.digest[:32]}.parquet"
+        return f"{day_folder(self.table_name, self.day)}/{self.digest[:32]}.parquet"
+
+
+def day_folder(table_name: str, day: int) -> str:
+    """Returns the path of a day's files in the store."""
+    return f"{table_name}/data/{date(1970, 1, 1) + timedelta(day)}"
 
 
 @dataclass(frozen=True, slots=True)

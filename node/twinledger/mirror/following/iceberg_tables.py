@@ -19,6 +19,7 @@ from twinledger.mirror.lake.messages import framed, mirror_name
 _MODULE: Final = "twinledger.mirror.iceberg.exporting"
 _NICENESS: Final = 4
 _RESTART_SECONDS: Final = 10.0
+_USUAL_FAILURES: Final = 6
 _SLOW_SECONDS: Final = 300.0
 _SLOW: Final = "The lake has had no commit for 5 minutes: its store is slow, or it rewrites much."
 
@@ -43,6 +44,7 @@ class IcebergTables:
     ) -> None:
         self._database, self._url, self._follower = database, database_url, follower
         self._settings, self._report = settings, TablesReport()
+        self._failures = 0
 
     async def run(self) -> NoReturn:
         """Runs until it is cancelled."""
@@ -75,9 +77,15 @@ class IcebergTables:
                     alarm.cancel()
                 if isinstance(message, Commit):
                     child.writer.write(framed(await self._commit(message)))
-                else:  # the mirror reports by itself why it is not ready
-                    errors = (each for each in message if each.code is not Code.MIRROR_NOT_READY)
-                    self._note_problem(next(map(_problem, errors), None))
+                else:
+                    self._note_errors(message)
+
+    def _note_errors(self, errors: list[LedgerError]) -> None:
+        """At a start it is usual to wait for the mirror, so that is reported only if it lasts."""
+        self._failures = self._failures + 1 if errors else 0
+        others = [each for each in errors if each.code is not Code.MIRROR_NOT_READY]
+        lasting = errors if self._failures > _USUAL_FAILURES else []
+        self._note_problem(next(map(_problem, others or lasting), None))
 
     async def _commit(self, commit: Commit) -> LedgerError | None:
         try:

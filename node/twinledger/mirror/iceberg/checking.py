@@ -5,14 +5,16 @@ Ranges of heights can be checked apart, on any machine that reaches the database
 
 import secrets
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import date, timedelta
+from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
 import pyarrow as pa
+from sqlalchemy import Connection
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
@@ -37,6 +39,8 @@ from twinledger.mirror.iceberg.private_rows import Names, private_rows
 from twinledger.mirror.iceberg.stores import open_store
 from twinledger.mirror.lake.copies import LakeLink
 from twinledger.mirror.lake.keeping.rows import pc
+from twinledger.mirror.lake.keeping.work import QuickState
+from twinledger.twins.private.bindings import find_binding
 
 ALL_HEIGHTS: Final = range(INT_MAX)
 _ROWS_AT_ONCE: Final = 8_192
@@ -50,6 +54,8 @@ class TablesCheck:
         files: Those that have their digests.
         compared_rows: Those that were also derived again.
         uncompared_rows: Private ones whose source is out of reach, or has changed since.
+        erased_files: Those of their files that still have erased samples.
+        waiting_files: The mirror's own private files that are not yet in the lake.
     """
 
     public_height: int
@@ -57,6 +63,8 @@ class TablesCheck:
     files: int = 0
     compared_rows: int = 0
     uncompared_rows: int = 0
+    erased_files: int = 0
+    waiting_files: int = 0
     findings: list[Finding] = field(default_factory=list)
 
 
@@ -66,14 +74,17 @@ def check_tables(
     """Returns the result and its repair. The mirror may run meanwhile.
 
     Raises:
-        LedgerError: LAKE_UNAVAILABLE; or MIRROR_NOT_READY if a commit has overtaken the check.
+        LedgerError: LAKE_UNAVAILABLE; DATABASE_FOREIGN if the lake is newer than the database, as
+            with a backup; or MIRROR_NOT_READY if a commit has overtaken the check.
     """
-    with database.reading(None, any_version=True) as connection:
-        if (state := lake_index.read_state(connection)) is None:
-            raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
-        listed, catalog = lake_index.read_files(connection), lake_index.read_catalog(connection)
+    with database.reading(any_version=True) as connection:
+        store = open_store(_state(connection).location)
+    marker = ownership.read_marker(store)  # first, or a new commit would look like a stranger's
+    with database.reading(None) as connection:
+        state, listed = _state(connection), lake_index.read_files(connection)
+        catalog = lake_index.read_catalog(connection)
+    ownership.require_own(store, state, marker)
     check = _Check(database, state)
-    ownership.require_present(check.store)
     for name in TABLES:
         own = [each.name for each in listed if each.table_name == name]
         if own or name in catalog:
@@ -82,11 +93,24 @@ def check_tables(
     for file in (each for each in listed if each.table_name in PRIVATE):
         runs.setdefault(file.run, []).append(file)
     link = LakeLink.load(mirror_folder)
+    if link:
+        check.note_waiting(runs.keys(), mirror_folder, link, heights)
     for run in (each for each in runs.values() if each[0].first_height in heights):
         check.private(run, mirror_folder, link)
     check.public([each for each in listed if each.table_name in PUBLIC], heights)
     damaged = [each._replace(damaged=True) for each in check.damaged]
     return check.result, Commit(state, check.after, damaged, (), dict.fromkeys(check.rewritten))
+
+
+def _state(connection: Connection) -> LakeState:
+    if (state := lake_index.read_state(connection)) is None:
+        raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+    return state
+
+
+def _overtaken() -> LedgerError:
+    detail = "a file was replaced during the check; repeat it, or check fewer heights at once"
+    return LedgerError(Code.MIRROR_NOT_READY, detail)
 
 
 class _Check:
@@ -106,22 +130,31 @@ class _Check:
             table.load(address)
             if sorted(table.data_files()) != sorted(expected):
                 problem = "it lists other files than the mirror's index"
-            elif not table.has_hint():
+            elif not table.has_hint() and self._is_newest(name, address):
                 problem = "version-hint.text names other metadata than the catalogue"
         except LedgerError as error:
             if error.code is not Code.LAKE_DAMAGED:
                 raise
+            if not self._is_newest(name, address):
+                raise _overtaken() from None
             problem = error.detail
         if problem:
-            with self._database.reading() as connection:
-                newer = lake_index.read_catalog(connection).get(name, name)
-                listed = lake_index.read_files(connection, FILES.table_name == name)
-            if newer != address and name not in self.rewritten:  # a commit has come between
-                self.rewritten.add(name)
-                self.metadata(name, newer, [each.name for each in listed])
-            else:
-                self.rewritten.add(name)
-                self.result.findings.append(Finding(name, "metadata", problem))
+            self.rewritten.add(name)
+            self.result.findings.append(Finding(name, "metadata", problem))
+
+    def _is_newest(self, name: str, address: str) -> bool:
+        with self._database.reading() as connection:
+            return lake_index.read_catalog(connection).get(name, name) == address
+
+    def note_waiting(
+        self, runs: Container[str], mirror_folder: Path, link: LakeLink, heights: range
+    ) -> None:
+        """Counts the mirror's own files that have no run."""
+        with private_rows(self._database, mirror_folder, self._names) as rows:
+            for (day,) in rows.manifest.run("SELECT DISTINCT day FROM files"):
+                for run, source in rows.sources(day, {}, link.secret).items():
+                    if run not in runs and source.file.first_height in heights:
+                        self.result.waiting_files += any(map(len, rows.rows(source)))
 
     def private(self, run: list[LakeFile], mirror_folder: Path, link: LakeLink | None) -> None:
         """Compares a run with the file that it was made of."""
@@ -135,6 +168,12 @@ class _Check:
                         self._note(run[0], "differs from the mirror's own samples")
                     self.result.compared_rows += count
                     return
+        with self._database.reading(None) as connection:
+            slots = {
+                slot for each in stored for it in each for slot in it["slot"].unique().tolist()
+            }
+            bindings = filter(None, map(partial(find_binding, QuickState(connection)), slots))
+            self.result.erased_files += len(run) * any(each.erased for _, _, each in bindings)
         self.result.uncompared_rows += count
 
     def public(self, listed: list[LakeFile], heights: range) -> None:
@@ -175,8 +214,7 @@ class _Check:
             with self._database.reading() as connection:
                 same = FILES.table_name == file.table_name, FILES.day == file.day
                 if not lake_index.read_files(connection, *same, FILES.digest == file.digest):
-                    detail = "a file was replaced during the check; check fewer heights at once"
-                    raise LedgerError(Code.MIRROR_NOT_READY, detail) from None
+                    raise _overtaken() from None
             self._note(file, error.problem)
             return ()
         if file.damaged:

@@ -17,6 +17,7 @@ from pyarrow import parquet
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.lake_index import PUBLIC, LakeFile
 from twinledger.mirror.iceberg.stores import Store
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, pc
@@ -36,6 +37,7 @@ _DELTAS: Final = dict.fromkeys(("height", *_LAST), "DELTA_BINARY_PACKED")
 _TRIAL_ROWS: Final = 1 << 15
 _BOUNDED: Final = ("slot", "time_us", "height", "twin")
 _FILE_BYTES: Final = 32 << 20
+_PRIVATE_STEP_BYTES: Final = 32 << 10
 _PART: Final = struct.Struct(">QQQ16s")
 """A row group or the footer: its end, its least and greatest slot, and half its SHA-256."""
 
@@ -117,9 +119,18 @@ def _encode(
     for end, first, last in (*ends, (len(content), 0, INT_MAX)) if table_name in PUBLIC else ():
         parts += _PART.pack(end, first, last, sha256(content[start:end]).digest())
         start = end
+    if table_name not in PUBLIC:  # SQL users see the index, and a size can tell true from false
+        content, times = _padded(content), bounds["time_us"]
+        times += [min(times) // HOUR_US * HOUR_US, (max(times) // HOUR_US + 1) * HOUR_US - 1]
     ranges = (extreme(seen) for seen in bounds.values() for extreme in (min, max))
     digest = sha256(content).hexdigest()
     return LakeFile(table_name, day, digest, len(content), rows, parts, *ranges), content
+
+
+def _padded(content: bytes) -> bytes:
+    """Fills a Parquet file up before its footer, where no reader looks."""
+    footer = len(content) - 8 - int.from_bytes(content[-8:-4], "little")
+    return content[:footer] + bytes(-len(content) % _PRIVATE_STEP_BYTES) + content[footer:]
 
 
 class FileDamagedError(LedgerError):

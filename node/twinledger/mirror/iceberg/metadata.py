@@ -144,7 +144,9 @@ class Table:
         snapshots = self._metadata.snapshots
         if not snapshots or any(each.timestamp_ms < since_ms for each in snapshots[1:]):
             return False
-        own = snapshots[-1].summary
+        is_purge, own = since_ms > snapshots[-1].timestamp_ms, snapshots[-1].summary
+        if is_purge and not snapshots[1:] and any(it.deleted_files_count for it in self._manifests):
+            return False
         return own is not None and all(own[key] == text for key, text in summary.items())
 
     def write(
@@ -157,12 +159,13 @@ class Table:
     ) -> None:
         """Stores a snapshot of all these files, and forgets those replaced before a time."""
         parent = self._metadata.current_snapshot_id
+        if since_ms > revision:  # no manifest may go on describing an erased file
+            self._manifests, removed = [], ()
         self._write_manifests(files, removed, revision)
         listing = _Blob(f"{self._folder}/snap-{revision}")
         with manifest.write_manifest_list(2, listing, revision, parent, revision, "deflate") as it:
             it.add_manifests(self._manifests)
         figures = {
-            "operation": "overwrite" if removed else "append",
             "added-data-files": str(sum(each.revision == revision for each in files)),
             "total-data-files": str(len(files)),
             "total-records": str(sum(each.row_count for each in files)),
@@ -227,6 +230,7 @@ class Table:
                 file_path=f"{self._store.url}/{file.name}",
                 file_format=manifest.FileFormat.PARQUET,
                 partition=Record(file.day),
+                column_sizes={},  # optional, but pyiceberg's `inspect` needs it
                 record_count=file.row_count,
                 file_size_in_bytes=file.size,
                 lower_bounds=bounds(

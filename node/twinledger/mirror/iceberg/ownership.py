@@ -1,4 +1,8 @@
-"""Ties a location to one mirror. Its writer deletes files that it does not know."""
+"""Ties a location to one database, because its writer deletes the files that it does not know.
+
+The store's marker has the lake's id and last revision. So a copy of a mirror, whose database lacks
+that commit, stays out until an operator has it adopt the lake.
+"""
 
 import json
 import secrets
@@ -6,14 +10,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database.lake_index import TABLES
-from twinledger.mirror.iceberg.stores import Store, parse_location
+from twinledger.mirror.database.lake_index import TABLES, LakeState
+from twinledger.mirror.iceberg.stores import MARKER, Store, parse_location
 from twinledger.mirror.lake.copies import LakeLink
-from twinledger.mirror.lake.manifest import FOLDER_NAME
-from twinledger.mirror.lake.messages import mirror_name
 
-_MARKER: Final = "twinledger.json"
 _VERSION: Final = 1
+_FREE: Final = b"{}"
 _DROP: Final = "give the lake up with the mirror's command drop-lake"
 
 
@@ -23,8 +25,8 @@ def chosen_location(mirror_folder: Path, typed: str | None) -> str | None:
     if typed is None:
         return link.location if link else None
     location = parse_location(typed)
-    if Path(location).resolve().is_relative_to(mirror_folder.resolve() / FOLDER_NAME):
-        detail = f"--lake: {location} is for the mirror's own files; name another folder"
+    if location[0] == "/" and Path(location).resolve().is_relative_to(mirror_folder.resolve()):
+        detail = "--lake must be outside the mirror's folder, whose backups no erasure reaches"
         raise LedgerError(Code.CONFIG_INVALID, detail)
     if link and link.location != location:
         raise located_elsewhere(link.location)
@@ -37,72 +39,67 @@ def located_elsewhere(location: str) -> LedgerError:
     return LedgerError(Code.CONFIG_INVALID, f"this mirror's lake is {location}", next_step=remedy)
 
 
-def claim(
-    store: Store, location: str, mirror_folder: Path, lake_id: str | None, *, has_history: bool
-) -> tuple[LakeLink, str]:
-    """Makes sure that a store is this mirror's, and returns its link and the lake's id.
-
-    `lake_id` is the database's. A mirror keeps its lake if it loses its folder or its database,
-    but not if the tables may have samples of blocks that a new database lacks.
-    """
-    link, marker, name = LakeLink.load(mirror_folder), _marker(store), mirror_name(mirror_folder)
-    if not marker:
-        if link or lake_id:
-            raise _vanished(store)
-        if any(map(store.sizes, TABLES)):
-            raise _foreign(store, "has other files in the folders of its tables")
-    elif marker["mirror"] != name:
-        if link or marker["lake_id"] != lake_id:
-            raise _foreign(store, "belongs to another mirror")
-    elif link and marker["lake_id"] != lake_id and not has_history:
-        problem = f"may have samples that this database lacks; restore that, or {_DROP}"
-        raise LedgerError(Code.LAKE_UNAVAILABLE, f"{store.url} {problem}")
-    lake_id = lake_id or secrets.token_hex(16)
-    if marker != (own := {"version": _VERSION, "lake_id": lake_id, "mirror": name}):
-        store.put(_MARKER, json.dumps(own).encode())
-    if link is None:
-        link = LakeLink(location, secrets.token_hex(16))
-        link.save(mirror_folder)
-    return link, lake_id
+def require_free(store: Store, *, may_be_new: bool) -> None:
+    """Raises unless a lake can begin in a store."""
+    marker = read_marker(store) if store.get(MARKER, 0, 1) or not may_be_new else {}
+    if marker and not may_be_new:
+        raise _taken(store)
+    if marker or any(map(store.sizes, TABLES)):
+        detail = f"{store.url} has other tables; give each mirror an empty folder or prefix"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    store.put(MARKER, _FREE)
 
 
-def require_present(store: Store) -> str:
-    """Returns the name of a store's mirror, or raises LAKE_UNAVAILABLE."""
-    if not (marker := _marker(store)):
-        raise _vanished(store)
-    return str(marker["mirror"])
-
-
-def require_own(store: Store, mirror_folder: Path) -> None:
-    """Raises unless the store is there, and is this mirror's."""
-    if require_present(store) != mirror_name(mirror_folder):
-        raise _foreign(store, "belongs to another mirror")
-
-
-def release(store: Store, mirror_folder: Path) -> None:
-    """Deletes all tables, and frees the location."""
-    if store.get(_MARKER, 0, 3) != b"{}":
-        require_own(store, mirror_folder)
-        for name in TABLES:
-            store.delete(name, lambda _: True)
-        store.put(_MARKER, b"{}")
-
-
-def _marker(store: Store) -> dict[str, Any]:
+def read_marker(store: Store) -> dict[str, Any]:
+    """Returns the marker, which is empty in a free store. Raises LAKE_UNAVAILABLE."""
+    if (raw := store.get(MARKER, 0, 1_000)) is None:
+        detail = f"{store.url} lacks its {MARKER}; mount or restore it, or {_DROP} --abandon"
+        raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
     try:
-        marker = dict(json.loads(store.get(_MARKER, 0, 1_000) or b"{}"))
+        marker = dict(json.loads(raw))
     except (ValueError, TypeError):
         marker = {"version": None}
-    if marker and (marker.get("version") != _VERSION or {"lake_id", "mirror"} - marker.keys()):
-        raise _foreign(store, f"has a {_MARKER} that is damaged or of a newer release")
+    if marker and (marker.get("version") != _VERSION or type(marker.get("revision")) is not int):
+        detail = f"the {MARKER} of {store.url} is damaged, or of a newer release"
+        raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
     return marker
 
 
-def _vanished(store: Store) -> LedgerError:
-    detail = f"{store.url} lacks its {_MARKER}; mount or restore it, or {_DROP} --abandon"
-    return LedgerError(Code.LAKE_UNAVAILABLE, detail)
+def require_own(store: Store, state: LakeState | None, marker: Any = None) -> bool:
+    """Raises DATABASE_FOREIGN unless a database has the store's last commit.
+
+    Returns whether the marker has the database's last commit too.
+    """
+    marker = read_marker(store) if marker is None else marker
+    if state and not marker and not state.revision:
+        return False
+    if not state or marker.get("lake_id") != state.lake_id or marker["revision"] > state.revision:
+        raise _taken(store)
+    return bool(marker["revision"] == state.revision)
 
 
-def _foreign(store: Store, problem: str) -> LedgerError:
-    remedy = "Give each mirror an empty folder or prefix of its own."
-    return LedgerError(Code.CONFIG_INVALID, f"{store.url} {problem}", next_step=remedy)
+def stamp(store: Store, state: LakeState) -> None:
+    """Writes the marker, after the database has this state."""
+    marker = {"version": _VERSION, "lake_id": state.lake_id, "revision": state.revision}
+    store.put(MARKER, json.dumps(marker).encode())
+
+
+def renamed(state: LakeState | None, location: str) -> LakeState:
+    """Returns a lake under a new id, which no other database has."""
+    return (state or LakeState("", location))._replace(lake_id=secrets.token_hex(16))
+
+
+def release(store: Store, state: LakeState | None) -> None:
+    """Deletes all tables, and frees the location."""
+    if read_marker(store):
+        require_own(store, state)
+        for name in TABLES:
+            store.delete(name, lambda _: True)
+        store.put(MARKER, _FREE)
+
+
+def _taken(store: Store) -> LedgerError:
+    problem = f"{store.url} has a commit that this mirror's database lacks"
+    remedy = "If this mirror replaces the one that made it, stop it and run its command adopt-lake."
+    detail, message = f"{problem}. {remedy}", f"{problem}."
+    return LedgerError(Code.DATABASE_FOREIGN, detail, message=message, next_step=remedy)

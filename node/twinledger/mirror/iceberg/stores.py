@@ -12,6 +12,8 @@ from twinledger.files import durable, platform
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.errors import Code, LedgerError
 
+MARKER_FOLDER: Final = "owner"
+MARKER: Final = f"{MARKER_FOLDER}/twinledger.json"
 _BUCKET: Final = re.compile(r"s3://[a-z0-9][a-z0-9._-]{1,62}(/[\w=-][\w.=-]*)*", re.ASCII)
 _LOCATION_LENGTH_MAX: Final = 800
 
@@ -94,7 +96,7 @@ class Folder:
         """See `Store`."""
         path = self._path / name
         with self._errors():
-            if path.parent == self._path:  # a table must not begin anew on an unmounted disk
+            if name == MARKER:  # a table must not begin anew on an unmounted disk
                 self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
                 platform.sync_directory(self._path.parent)
             for folder in (self._path / each for each in reversed(Path(name).parents[:-1])):
@@ -108,7 +110,10 @@ class Folder:
         sizes: dict[str, int] = {}
         with self._errors(), suppress(FileNotFoundError), os.scandir(self._path / folder) as listed:
             for each in listed:
-                if each.is_dir(follow_symlinks=False):
+                if each.is_symlink():
+                    detail = f"{each.path} is a link, behind which nothing could be erased"
+                    raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
+                if each.is_dir():
                     sizes |= self.sizes(f"{folder}/{each.name}")
                 else:
                     with suppress(FileNotFoundError):

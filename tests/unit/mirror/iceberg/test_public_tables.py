@@ -18,7 +18,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import lake_index
 from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.iceberg import files, ownership, public_rows
-from twinledger.mirror.iceberg.exporting import public
+from twinledger.mirror.iceberg.exporting import draft, public
 from twinledger.mirror.iceberg.stores import Folder, open_store, parse_location
 from twinledger.mirror.lake.keeping import store
 from twinledger.twins.series.corrections import SampleChange
@@ -99,6 +99,7 @@ def test_small_files_are_merged_and_deleted_once_no_snapshot_needs_them(lake):
         lake.mirrored.record("b", "flow", [(FIRST_US + number, 1.0)])
         lake.catch_up()
     assert sorted(each.row_count for each in lake.files(SAMPLES)) == [1, 1, 8]
+    assert "replace" in {each.summary.operation.value for each in lake.table(SAMPLES).snapshots()}
     for _ in range(3):
         lake.catch_up(3 * HOUR_US)
     assert [each.row_count for each in lake.files(SAMPLES)] == [1, 9]
@@ -118,11 +119,12 @@ def test_a_failure_before_or_after_any_write_loses_and_doubles_nothing(lake, mon
 
         return attempt
 
+    monkeypatch.setattr(draft, "_RETRIES", 0)
     monkeypatch.setattr(Folder, "put", failing(Folder.put))
     monkeypatch.setattr(
         lake.mirrored.writer, "commit_lake", failing(lake.mirrored.writer.commit_lake)
     )
-    for fatal in count(14):  # the steps before are those of the empty private tables
+    for fatal in count(16):  # the steps before are those of the empty private tables
         steps = count()
         lake.mirrored.record("a", "flow", [(FIRST_US + fatal, 1.0)])
         if not lake.catch_up(may_fail=True):
@@ -191,10 +193,11 @@ def test_an_unmounted_store_is_not_begun_anew(lake, tmp_path):
 def test_a_location_serves_one_mirror_until_that_releases_it(lake, tmp_path):
     with Correcting(tmp_path / "other.sqlite") as chain:
         other = Exported(chain, tmp_path / "other", lake.location)
-        assert "belongs to another mirror" in other.catch_up(may_fail=True)[0].detail
-        with pytest.raises(LedgerError, match="belongs to another mirror"):
-            ownership.release(open_store(str(lake.location)), other.folder)
-        ownership.release(open_store(str(lake.location)), lake.folder)
+        assert "has other tables" in other.catch_up(may_fail=True)[0].detail
+        with pytest.raises(LedgerError, match="adopt-lake"):
+            ownership.release(open_store(str(lake.location)), None)
+        with lake.mirrored.database.reading() as connection:
+            ownership.release(open_store(str(lake.location)), lake_index.read_state(connection))
         assert not [*lake.location.rglob("*.parquet")]
         other.catch_up()
 
@@ -210,7 +213,7 @@ def test_a_mirror_remembers_its_lake_and_refuses_a_second(lake):
     assert ownership.chosen_location(lake.folder, None) == str(lake.location)
     with pytest.raises(LedgerError, match="this mirror's lake is"):
         ownership.chosen_location(lake.folder, "s3://bucket/ledger")
-    with pytest.raises(LedgerError, match="the mirror's own files"):
+    with pytest.raises(LedgerError, match="outside the mirror's folder"):
         ownership.chosen_location(lake.folder, str(lake.folder / "lake"))
 
 

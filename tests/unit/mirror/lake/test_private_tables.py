@@ -62,6 +62,7 @@ def test_an_erasure_is_confirmed_only_when_no_file_or_snapshot_has_the_samples(s
     site.run(op.erase_series("pump", ["a"]))
     owner.catch_up()
     assert tables.exporter.is_urgent()
+    assert (tables.check().erased_files, tables.check().waiting_files) == (2, 1)
     away = tables.location.rename(site.folder / "away")
     assert tables.catch_up(may_fail=True)
     owner.catch_up()
@@ -72,6 +73,7 @@ def test_an_erasure_is_confirmed_only_when_no_file_or_snapshot_has_the_samples(s
     assert owner.confirmed[0] == site.height
     assert ".25" not in in_store(tables)
     assert len(tables.table(SAMPLES).snapshots()) == 1
+    assert len(tables.table(SAMPLES).inspect.entries()) == 1
     assert tables.rows(SAMPLES, "number") == [(5.5,)]
 
 
@@ -116,3 +118,44 @@ def test_the_check_finds_rows_that_differ_under_a_valid_digest(site, owner, tabl
     assert finding.problem == "differs from the mirror's own samples"
     tables.catch_up()
     assert tables.rows(SAMPLES, "number")[0] == (1.5,)
+
+
+def test_the_index_tells_neither_a_value_nor_an_exact_time(site, owner, tables):
+    for value in (True, False, "a much longer text"):
+        site.record({site.c: [(START_US + 7, value)]})
+        settle(owner, tables)
+    described = {(each.size, each.first_us, each.last_us) for each in tables.files(SAMPLES)}
+    assert described == {(32_768, START_US, START_US + HOUR_US - 1)}
+
+
+def test_an_erasure_waits_for_tables_that_only_the_database_knows(site, owner, tables):
+    (tables.folder / "iceberg.json").unlink()
+    site.run(op.erase_series("pump", ["a"]))
+    owner.catch_up()
+    assert owner.confirmed[0] < site.height
+
+
+def test_a_restored_store_loses_its_erased_samples_at_once(site, owner, tables):
+    backup = shutil.copytree(tables.location, site.folder / "backup")
+    site.run(op.erase_series("pump", ["a"]))
+    settle(owner, tables)
+    shutil.copytree(backup, tables.location, dirs_exist_ok=True)
+    tables.catch_up()
+    assert ".25" not in in_store(tables)
+
+
+def test_a_midnight_without_an_expiry_leaves_running_jobs_alone(site, owner, tables):
+    running = tables.table(SAMPLES)
+    site.correct(site.a, SampleChange(START_US, 71.25, 1.5))
+    settle(owner, tables, 13 * HOUR_US)
+    assert len(running.scan().to_arrow()) == 3
+
+
+def test_an_erasure_behind_a_link_is_not_confirmed(site, owner, tables):
+    data = tables.location / SAMPLES / "data"
+    data.symlink_to(data.rename(site.folder / "larger disk"))
+    site.run(op.erase_series("pump", ["a"]))
+    owner.catch_up()
+    assert "is a link" in tables.catch_up(may_fail=True)[0].detail
+    owner.catch_up()
+    assert owner.confirmed[0] < site.height

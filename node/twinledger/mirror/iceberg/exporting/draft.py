@@ -14,6 +14,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import lake_index, schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import FILES, PUBLIC, Commit, LakeFile, LakeState
+from twinledger.mirror.iceberg import ownership
 from twinledger.mirror.iceberg.metadata import Table
 from twinledger.mirror.iceberg.stores import Store
 
@@ -21,6 +22,7 @@ KEEP_US: Final = 2 * HOUR_US
 """How long a replaced snapshot stays readable, unless it has erased samples."""
 TURN_SECONDS: Final = 20.0
 """After so long, a job commits what it has, and lets the others run."""
+_RETRIES: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +80,17 @@ class Draft:
         files = []
         for file, content in encoded:
             self.site.uncommitted.add(file.name)
-            self.site.store.put(file.name, content)
+            self._put(file.name, content)
             files.append(file)
         return files
+
+    def _put(self, name: str, content: bytes) -> None:
+        """Tries again at once, because a failure discards all files of the draft."""
+        for _ in range(_RETRIES):
+            with suppress_codes(Code.LAKE_UNAVAILABLE):
+                self.site.store.put(name, content)
+                return
+        self.site.store.put(name, content)
 
     def replace(self, day: int, old: Iterable[LakeFile], new: Iterable[LakeFile]) -> None:
         """Changes some files of a day."""
@@ -94,7 +104,14 @@ class Draft:
             for old, new in marked.items():
                 self.replace(old.day, [old], [new])
 
-    def commit(self, height: int, notes: Mapping[str, object], *, forgets: bool = False) -> None:
+    def commit(
+        self,
+        height: int,
+        notes: Mapping[str, object],
+        *,
+        forgets: bool = False,
+        merges: bool = False,
+    ) -> None:
         """Makes the changes count, if there are any. If it `forgets`, no older snapshot stays."""
         now_us, summary = self.site.clock_us(), self._summary(height, notes)
         revision = max(now_us // 1_000, self.state.revision + 1)
@@ -112,13 +129,17 @@ class Draft:
                 for some in (files, added, removed)
             )
             if new or old or not table.is_current(summary, since_ms):
-                table.write(own, old, revision, summary, since_ms)
+                operation = ("replace" if merges else "overwrite") if old else "append"
+                table.write(own, old, revision, summary | {"operation": operation}, since_ms)
                 metadata[name] = table.address
+        is_stamped = ownership.require_own(self.site.store, self.state)
         if metadata or height != getattr(self.state, self._column):
             after = LakeState(**self.state._asdict() | {"revision": revision, self._column: height})
             self.site.commit(Commit(self.state, after, added, removed, metadata))
             self.site.uncommitted.difference_update(each.name for each in added)
-            self.state, self._committed = after, files
+            self.state, self._committed, is_stamped = after, files, False
+        if not is_stamped:
+            ownership.stamp(self.site.store, self.state)
         for table in self.tables.values():
             table.write_hint()
 
@@ -129,4 +150,5 @@ class Draft:
             if (block := connection.execute(query).first()) is None:
                 raise LedgerError(Code.MIRROR_NOT_READY)
         named = dict(zip(("chain-id", "block-hash", "certified-by"), block, strict=True))
+        named["damaged-files"] = sum(each.damaged for each in self.files)
         return {f"twinledger.{k}": str(v) for k, v in {"height": height, **named, **notes}.items()}

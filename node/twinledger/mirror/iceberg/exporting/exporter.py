@@ -1,6 +1,7 @@
 """The order of the jobs, their failures, and the deletion of files that no snapshot needs."""
 
 import logging
+import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,16 +13,16 @@ from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import MemberName
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE, PUBLIC, Commit, LakeState, read_state
-from twinledger.mirror.database.position import read_position
 from twinledger.mirror.iceberg import ownership
 from twinledger.mirror.iceberg.exporting.draft import KEEP_US, Draft, Site
 from twinledger.mirror.iceberg.exporting.private import PrivateExport
 from twinledger.mirror.iceberg.exporting.public import export_public
 from twinledger.mirror.iceberg.files import FileDamagedError
 from twinledger.mirror.iceberg.metadata import Table
-from twinledger.mirror.iceberg.stores import open_store
+from twinledger.mirror.iceberg.stores import MARKER_FOLDER, open_store
+from twinledger.mirror.lake.copies import LakeLink, Purge
 from twinledger.mirror.lake.keeping.work import without_values
-from twinledger.mirror.lake.manifest import lake_errors
+from twinledger.mirror.lake.manifest import FOLDER_NAME, lake_errors
 
 _SURVEY_US: Final = 600 * SECOND_US
 
@@ -95,23 +96,28 @@ class Exporter:
     def _claim(self, *, surveys: bool) -> PrivateExport:
         site, location = self._site, self._location
         with site.reading() as connection:
-            state, is_whole = read_state(connection), not read_position(connection).history_from
+            state = read_state(connection)
         if state and state.location != location:
             raise ownership.located_elsewhere(state.location)
-        link, lake_id = ownership.claim(
-            site.store,
-            location,
-            site.folder,
-            state.lake_id if state else None,
-            has_history=is_whole,
-        )
+        link, after = LakeLink.load(site.folder), state or ownership.renamed(None, location)
+        if state is None:
+            ownership.require_free(site.store, may_be_new=link is None)
+        elif not ownership.require_own(site.store, state):
+            Purge().save(site.folder / FOLDER_NAME)  # a restored store can have erased samples
+        if link is None:
+            link = LakeLink(location, secrets.token_hex(16))
+            link.save(site.folder)
         if self._private is None or state != self._state:
             self._private, self._state = PrivateExport(site, self._member, link.secret), state
-        after = state or LakeState(lake_id, location)
         if surveys:
             after = after._replace(keeps_versions=site.store.keeps_versions())
         if after != state:
             self._commit(Commit(state, after))
+        if not after.revision:
+            ownership.stamp(site.store, after)
+        if surveys and after.keeps_versions:
+            with self._attempt():
+                site.store.delete(MARKER_FOLDER, lambda _: False)
         return self._private
 
     def _survey(self, draft: Draft) -> None:

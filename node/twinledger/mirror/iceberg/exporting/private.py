@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
-from twinledger.mirror.database.lake_index import LakeFile
+from twinledger.mirror.database.lake_index import LakeFile, day_folder
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.iceberg import files
 from twinledger.mirror.iceberg.exporting.draft import TURN_SECONDS, Draft, Site
@@ -59,9 +59,8 @@ class PrivateExport:
             self._require_erased(rows, draft)
             plan, done = self._plan(rows, draft), Purge.load(self._folder)
             has_expired = rows.first_days(done.time_us) != plan.first_days
-            purges = has_expired or done.mark != plan.purge.mark
-            purges &= self._folder.exists() or bool(plan.stale)
-            if purges:
+            erases = done.mark != plan.purge.mark and (self._folder.exists() or bool(plan.stale))
+            if erases:
                 done._replace(mark="").save(self._folder)
         height, end_s = draft.state.private_height, time.monotonic() + TURN_SECONDS
         while plan.stale or (plan.lacking and time.monotonic() < end_s):
@@ -70,17 +69,30 @@ class PrivateExport:
                 end_s = time.monotonic() + TURN_SECONDS
             plan = self._export_day(draft, (plan.stale or plan.lacking).pop(), plan)
         height = min(height, plan.height) if plan.lacking else plan.height
-        draft.commit(height, plan.notes, forgets=purges)
-        if purges:
+        expired = self._expired_files(draft, plan) if has_expired and not erases else set()
+        draft.commit(height, plan.notes, forgets=erases or bool(expired))
+        if erases or expired:
             kept = {it.name for it in draft.files}.union(
                 *(table.own_files for table in draft.tables.values())
             )
+            # After a mere expiry, running jobs keep the replaced files of all other days.
             for name in draft.tables:
-                self._site.store.delete(name, lambda each: each not in kept)
-            require_own(self._site.store, self._site.folder)  # an unmounted disk looks erased
+                self._site.store.delete(
+                    name, lambda it: it not in kept if erases else it in expired
+                )
+            require_own(self._site.store, draft.state)  # an unmounted disk looks erased
         with lake_errors(self._folder):
             plan.purge.save(self._folder)
         return bool(plan.lacking)
+
+    def _expired_files(self, draft: Draft, plan: _Plan) -> set[str]:
+        """Returns the store's files that count no more, unless their day has surely not expired."""
+        first, result = max(plan.first_days.values()), set[str]()
+        for table in draft.tables:
+            recent = day_folder(table, first), f"{table}/data/:"  # a colon sorts after all digits
+            stored = self._site.store.sizes(f"{table}/data")
+            result.update(name for name in stored if not recent[0] <= name < recent[1])
+        return result - {each.name for each in draft.files}
 
     def _rows(self) -> AbstractContextManager[PrivateRows]:
         return private_rows(self._site.database, self._site.folder, self._names)

@@ -17,6 +17,7 @@ from twinledger.mirror.iceberg.exporting.draft import TURN_SECONDS, Draft
 from twinledger.mirror.lake.keeping.rows import in_order, merged, pc
 
 _BATCH_BYTES: Final = 48 << 20
+_REBUILT_DAYS: Final = 4
 _FACTOR: Final = 8
 _SMALL_ROWS: Final = 1 << 12
 _LARGE_ROWS: Final = 1 << 20
@@ -25,25 +26,29 @@ _MERGE_ROWS: Final = 1 << 14
 
 def export_public(draft: Draft) -> bool:
     """Commits one turn's work, and returns whether more is ready."""
-    _rebuild(draft)
+    with draft.site.reading() as connection:
+        notes = {"history-from": read_position(connection).history_from}
+    if damaged := sorted({file.day for file in draft.files if file.damaged}):
+        _rebuild(draft, damaged)
+        draft.commit(draft.state.public_height, notes)
+        return True
     first, end_s = draft.state.public_height + 1, time.monotonic() + TURN_SECONDS
     left = range(first, draft.newest + 1)
     samples, left = _batch(draft, left, end_s)
     height, slots = left.start - 1, defaultdict[int, list[int]](list)
     with draft.site.reading() as connection:
-        history_from = read_position(connection).history_from
         for day, slot in sorted(public_rows.corrected_slots(connection, range(first, height + 1))):
             slots[day].append(slot)
     for day, some in slots.items():
         _correct(draft, day, some, height)
     _append(draft, samples, height)
-    draft.commit(height, notes := {"history-from": history_from})
+    draft.commit(height, notes)
     end_s, is_late = time.monotonic() + TURN_SECONDS, False
     for day in list(draft.days):
         while not is_late and (runs := _runs_to_merge(draft, day)):
             _merge(draft, day, runs)
             is_late = time.monotonic() > end_s
-    draft.commit(height, notes)
+    draft.commit(height, notes, merges=True)
     return bool(left) or is_late
 
 
@@ -93,16 +98,28 @@ def _correct(draft: Draft, day: int, slots: list[int], height: int) -> None:
     draft.replace(day, _of_day(draft, day, PUBLIC_CORRECTIONS), draft.upload(encoded))
 
 
-def _rebuild(draft: Draft) -> None:
-    """Derives each day with a damaged file from its blocks again."""
-    days, height = {file.day for file in draft.files if file.damaged}, draft.state.public_height
-    spans = []
-    for day in days:
-        for file in draft.days.pop(day):
-            # A cut may have undone the withdrawal of a sample that no file has any more.
-            is_undone = file.table_name == PUBLIC_CORRECTIONS and file.last_height > height
-            spans.append((0 if is_undone else file.first_height, min(file.last_height, height)))
-        _correct(draft, day, [], height)
+def _blocks_of(draft: Draft, day: int) -> Iterator[tuple[int, int]]:
+    """Yields the first and last heights of ranges that have all samples of a day."""
+    height = draft.state.public_height
+    for file in draft.days[day]:
+        # A cut may have undone the withdrawal of a sample that no file has any more.
+        is_undone = file.table_name == PUBLIC_CORRECTIONS and file.last_height > height
+        if (first := 0 if is_undone else file.first_height) <= height:
+            yield first, min(file.last_height, height)
+
+
+def _rebuild(draft: Draft, damaged: list[int]) -> None:
+    """Derives the first damaged days from their blocks again, and all that need no other blocks."""
+    spans = {span for day in damaged[:_REBUILT_DAYS] for span in _blocks_of(draft, day)}
+    start, end = min(spans, default=(0, 0))[0], max((last for _, last in spans), default=0)
+    days, height = set[int](), draft.state.public_height
+    for day in damaged:
+        own = list(_blocks_of(draft, day))
+        if all(start <= first and last <= end for first, last in own):
+            spans.update(own)
+            days.add(day)
+            del draft.days[day]
+            _correct(draft, day, [], height)
     left = range(0)
     for first, last in sorted(spans):
         left = range(max(first, left.stop), max(last + 1, left.stop))

@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.lake_index import read_state
 from twinledger.mirror.lake.copies import LINK_FILE, Purge, erasure_mark
 from twinledger.mirror.lake.keeping import compaction, erasing, recovery
 from twinledger.mirror.lake.keeping.intake import Intake
@@ -157,7 +158,9 @@ class Keeper:
         """Returns how far the Iceberg tables, if there are any, have followed the own files."""
         folder = self.work.store.folder
         if not (folder.parent / LINK_FILE).exists():
-            return height, time_us
+            with self.work.database.reading(None) as connection:
+                if read_state(connection) is None:
+                    return height, time_us
         purge = Purge.load(folder)
         self._marks[erasure_mark(self._manifest)] = height
         self._purged_height = self._marks.get(purge.mark, self._purged_height)
