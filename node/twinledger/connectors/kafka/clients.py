@@ -61,6 +61,7 @@ class End(NamedTuple):
 
 def _error_of(error: KafkaError, subject: str = "") -> LedgerError:
     is_refusal = any(each in error.name() for each in _REFUSALS)
+    is_refusal |= "SSL alert number" in error.str()  # TLS 1.3 refuses a client after the handshake
     code = Code.KAFKA_REFUSED if is_refusal else Code.KAFKA_UNAVAILABLE
     return LedgerError(code, f"{subject}: {error.str()}" if subject else error.str())
 

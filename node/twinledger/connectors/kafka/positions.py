@@ -168,8 +168,8 @@ class Positions:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 raise
             step = (
-                f"Check ledger.positions. Before the very first start, an operator of {member} runs"
-                f" `twinledger twin create {twin_id}`. If that id is taken, choose another."
+                f"Check ledger.positions. Before the very first start, an operator of {member}"
+                f" creates the twin {twin_id}. If that id is taken, choose another."
             )
             raise _unusable(f"this identity sees no twin {twin_id}", step) from error
         if twin.owner != member or twin.partial or twin.retired:

@@ -121,7 +121,7 @@ def test_the_ledger_refuses_a_stale_writer_but_not_the_writer_of_another_partiti
 def test_positions_in_a_missing_twin_or_in_another_members_are_refused_at_the_start(site, plant):
     plant.positions = "squatted"
     plant.configure(pulse="")
-    assert "twin create squatted" in invoke("connect", "kafka", plant.file).stderr
+    assert "creates the twin squatted" in invoke("connect", "kafka", plant.file).stderr
     other = site.client("insurer/admin")
     other.twins.create("squatted")
     other.access.grant("squatted", "everyone", [Permission.READ, Permission.WRITE])
