@@ -89,6 +89,20 @@ def test_any_history_gives_the_rows_of_a_plain_list(request, tmp_path, monkeypat
                     lake.start()
         lake.catch_up()
         assert_complete(lake)
+        keys = [
+            (
+                file.day,
+                file.run,
+                it["slot"],
+                it["time_us"] // HOUR_US,
+                it["segment"],
+                it["position"],
+            )
+            for file in lake.files(SAMPLES)
+            for group in files.read_whole(Folder(lake.location), file)
+            for it in group.to_pylist()
+        ]
+        assert keys == sorted(keys)
         parts = [lake.check(each) for each in (range(20), range(20, 1_000))]
         assert [each.findings for each in parts] == [[], []]
         assert sum(each.compared_rows for each in parts) == lake.check().compared_rows

@@ -74,7 +74,7 @@ def _append(
     spans = pairwise([0, *runs.run_ends.to_pylist()])
     for day, (start, end) in zip(runs.values.to_pylist(), spans, strict=True):
         if only is None or day in only:
-            rows = in_order([samples.take(order[start:end])])
+            rows = _narrowed(in_order([_widened(samples.take(order[start:end]))]))
             draft.days[day] += draft.upload(files.encode(PUBLIC_SAMPLES, day, [rows]))
 
 
@@ -148,11 +148,21 @@ def _runs_to_merge(draft: Draft, day: int) -> list[list[LakeFile]]:
 
 def _merge(draft: Draft, day: int, runs: list[list[LakeFile]]) -> None:
     def rows(run: list[LakeFile]) -> Iterator[pa.Table]:
-        for group in chain.from_iterable(files.read_groups(draft.site.store, it) for it in run):
+        groups = chain.from_iterable(files.read_groups(draft.site.store, it) for it in run)
+        for group in map(_widened, groups):
             yield from (group[at : at + _MERGE_ROWS] for at in range(0, len(group), _MERGE_ROWS))
 
-    new = draft.upload(files.encode(PUBLIC_SAMPLES, day, merged(map(rows, runs))))
+    new = draft.upload(files.encode(PUBLIC_SAMPLES, day, map(_narrowed, merged(map(rows, runs)))))
     draft.replace(day, chain.from_iterable(runs), new)
+
+
+def _widened(rows: pa.Table) -> pa.Table:
+    """Leaves room for the hours between two slots, as `in_order` and `merged` expect."""
+    return rows.set_column(0, "slot", pc.multiply(rows["slot"], DAY_US // HOUR_US))
+
+
+def _narrowed(rows: pa.Table) -> pa.Table:
+    return rows.set_column(0, "slot", pc.divide(rows["slot"], DAY_US // HOUR_US))
 
 
 def _of_day(draft: Draft, day: int, table_name: str) -> list[LakeFile]:
