@@ -20,8 +20,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.lake_index import PUBLIC, LakeFile
 from twinledger.mirror.iceberg.stores import Store
+from twinledger.mirror.lake.keeping.encodings import writer_options
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, pc
-from twinledger.mirror.lake.keeping.store import FILE_GROUPS, GROUP_ROWS, row_groups
+from twinledger.mirror.lake.keeping.store import FILE_GROUPS, row_groups
 from twinledger.mirror.lake.manifest import Kind
 
 LABELS: Final = ("twin", "series", "unit", "author")
@@ -33,8 +34,7 @@ CORRECTIONS: Final = pa.schema(
 """The first four columns name the sample. Height, value and author are the correction's."""
 _FIRST: Final = ("twin", "series", "time_us", "number", "unit", "text", "json", "type", "author")
 _LAST: Final = ("slot", "segment", "position")
-_DELTAS: Final = dict.fromkeys(("height", *_LAST), "DELTA_BINARY_PACKED")
-_TRIAL_ROWS: Final = 1 << 15
+_INTEGERS: Final = ("time", "height", *_LAST)
 _BOUNDED: Final = ("slot", "time_us", "height", "twin")
 _FILE_BYTES: Final = 32 << 20
 _PRIVATE_STEP_BYTES: Final = 32 << 10
@@ -67,20 +67,6 @@ def encode(
         yield file._replace(run=run, position=position), content
 
 
-def _time_encoding(group: pa.Table) -> str:
-    """Tries both. Differences suit a steady clock; plain times compress where series share them."""
-    times = group.select(["time_us"])[:_TRIAL_ROWS]
-
-    def size(encoding: Any) -> int:
-        output = io.BytesIO()
-        parquet.write_table(
-            times, output, compression="zstd", use_dictionary=False, column_encoding=encoding
-        )
-        return output.tell()
-
-    return min(("DELTA_BINARY_PACKED", "PLAIN"), key=size)
-
-
 def _bounds(column: Any) -> Iterable[Any]:
     if pa.types.is_dictionary(column.type):
         column = pc.unique(column).dictionary_decode()
@@ -94,17 +80,12 @@ def _encode(
         each.with_type(head[each.name].type) if each.name in LABELS else each
         for each in stored_schema(table_name)
     )
-    encodings, output, rows = _DELTAS | {"time": _time_encoding(head)}, io.BytesIO(), 0
+    output, rows = io.BytesIO(), 0
     bounds: dict[str, list[Any]] = {name: [] for name in _BOUNDED}
     ends: list[Any] = []
-    options: dict[str, Any] = {
-        "use_dictionary": [name for name in schema.names if name not in encodings],
-        "column_encoding": encodings,
-        "write_statistics": ["twin", "time", "height", "slot"],
-        "max_rows_per_page": GROUP_ROWS,
-        "store_schema": False,
-    }
-    with parquet.ParquetWriter(output, schema, compression="zstd", **options) as writer:
+    options = writer_options(head.rename_columns({"time_us": "time"}), _INTEGERS, "time")
+    options["write_statistics"] = ["twin", "time", "height", "slot"]
+    with parquet.ParquetWriter(output, schema, **options) as writer:
         writer.add_key_value_metadata({"twinledger.salt": secrets.token_hex(16)})
         for group in (each.unify_dictionaries() for each in chain([head], rest)):
             stored = group.rename_columns({"time_us": "time"}).select(schema.names)

@@ -21,6 +21,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
 from twinledger.mirror.lake.integrity import checksums, is_intact, take_suspect
+from twinledger.mirror.lake.keeping.encodings import writer_options
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, merged, pc
 from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged
 
@@ -31,7 +32,7 @@ FILE_GROUPS: Final = 16
 _GROUP_BYTES: Final = 16 << 20
 _READ_ROWS_MIN: Final = 1_024
 _READS_OF_GROUP: Final = 8
-_DELTAS: Final = ("slot", "time_us", "segment", "position", "height")
+_INTEGERS: Final = ("slot", "time_us", "segment", "position", "height")
 _ZEROS: Final = bytes(1 << 20)
 _FILE_NAME: Final = re.compile(r"/(\d+/\w+-\d+\.parquet)'")
 _TEMPORARY: Final = "temporary"
@@ -76,7 +77,7 @@ class Store:
         """Writes ordered rows as a run of files, which count once they are given to `replace`."""
         groups, files = row_groups(tables), list[File]()
         for first in groups:
-            file = self._write(kind, at, chain([first], islice(groups, FILE_GROUPS - 1)))
+            file = self._write(kind, at, first, islice(groups, FILE_GROUPS - 1))
             files.append(file._replace(run=files[0].id if files else file.id, part=len(files)))
         return files
 
@@ -85,25 +86,19 @@ class Store:
         groups = row_groups(tables)
         if (first := next(groups, None)) is None:
             return []
-        new = self._write(Kind(file.kind), file.at, chain([first], groups))
+        new = self._write(Kind(file.kind), file.at, first, groups)
         kept = {name: getattr(file, name) for name in ("last_day", "run", "part", "is_summed")}
         return [new._replace(**kept)]
 
-    def _write(self, kind: Kind, at: DayId, groups: Iterable[pa.Table]) -> File:
+    def _write(self, kind: Kind, at: DayId, first: pa.Table, rest: Iterable[pa.Table]) -> File:
         file = File(next(self._ids), kind, at.collection, at.day, at.day)
         path, rows = self._create(file.name), 0
         slots, times, heights = list[int](), list[int](), list[int]()
         parts = list[tuple[int, int, int]]()
-        options: dict[str, Any] = {
-            "use_dictionary": [name for name in SCHEMAS[kind].names if name not in _DELTAS],
-            "column_encoding": dict.fromkeys(_DELTAS, "DELTA_BINARY_PACKED"),
-            "write_statistics": list(_DELTAS),
-            "max_rows_per_page": GROUP_ROWS,
-            "store_schema": False,
-        }
+        options = writer_options(first, _INTEGERS, "time_us") | {"write_statistics": [*_INTEGERS]}
         with path.open("r+b") as output:
-            with parquet.ParquetWriter(output, SCHEMAS[kind], compression="zstd", **options) as it:
-                for group in groups:
+            with parquet.ParquetWriter(output, SCHEMAS[kind], **options) as it:
+                for group in chain([first], rest):
                     it.write_table(group)
                     rows += len(group)
                     for name, seen in (("slot", slots), ("time_us", times), ("height", heights)):
