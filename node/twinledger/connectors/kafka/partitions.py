@@ -59,6 +59,9 @@ async def survey(
     result = Survey(await cluster.logs(existing), {}, {})
     new = [each for each in existing if each not in positions.of]
     remarks = await cluster.group_remarks(new) if new else {}
+    if any(remarks.values()):  # another connector may have begun since the positions were read
+        begun = (await Positions.read(ledger, settings.ledger.positions)).of
+        remarks = {partition: it for partition, it in remarks.items() if partition not in begun}
     for partition, log in result.logs.items():
         first = Position(cluster_id, topics[partition.topic].id, ((log.start, 0),))
         if position := positions.of.get(partition):
