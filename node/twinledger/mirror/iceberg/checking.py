@@ -169,8 +169,8 @@ class _Check:
                     self.result.compared_rows += count
                     return
         with self._database.reading(None) as connection:
-            slots = {
-                slot for each in stored for it in each for slot in it["slot"].unique().tolist()
+            slots: set[Any] = {
+                slot for each in stored for it in each for slot in it["slot"].unique().to_pylist()
             }
             bindings = filter(None, map(partial(find_binding, QuickState(connection)), slots))
             self.result.erased_files += len(run) * any(each.erased for _, _, each in bindings)

@@ -20,7 +20,7 @@ def writer_options(group: pa.Table, integers: Sequence[str], time: str) -> dict[
     Differences suit a steady clock. But where series share their times and segments, plain times
     and dictionaries compress better.
     """
-    chosen = dict[str, str | None].fromkeys(integers, _DELTAS)
+    chosen: dict[str, str | None] = dict.fromkeys(integers, _DELTAS)
     if len(group) >= 2 * _TRIAL_ROWS:
         for name in integers:
             cost = partial(_cost, group.select([name])[:_TRIAL_ROWS])
