@@ -14,6 +14,7 @@ import pytest
 from scripts.benchmark.cluster.kafka import POSITIONS, SENSORS, TOPIC, produce, write_settings
 from tests.support import engines
 from tests.support.connectors.kafka import until
+from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 
@@ -100,9 +101,28 @@ def world(tmp_path):
         yield broker, devnet, ledger, Fleet(ledger, broker, gateways)
 
 
+def in_a_lake(layout, folder, height):
+    """Returns all private samples, as a new mirror writes them into an Iceberg table."""
+    from pyiceberg.table import StaticTable
+
+    def has_all():
+        time.sleep(0.5)
+        if not (table / "metadata" / "version-hint.text").exists():
+            return False
+        summary = StaticTable.from_metadata(str(table)).current_snapshot().summary
+        is_whole = summary["twinledger.missing-segments"] == "0"
+        return is_whole and int(summary["twinledger.height"]) >= height
+
+    table = folder / "lake" / "private_samples"
+    with MirrorRun(layout, folder / "mirror", "--lake", table.parent, "--lake-every", 2) as mirror:
+        until(has_all, mirror.log.read_text, 600)
+    columns = "twin", "series", "number"
+    return StaticTable.from_metadata(str(table)).scan(selected_fields=columns).to_arrow()
+
+
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_none_of_a_million_messages_is_lost_or_doubled(world):
+def test_none_of_a_million_messages_is_lost_or_doubled(world, tmp_path):
     broker, devnet, ledger, fleet = world
     first, second, third = fleet.gateways
     fleet.until(lambda: all(each.partitions == 2 for each in fleet.gateways))
@@ -126,6 +146,7 @@ def test_none_of_a_million_messages_is_lost_or_doubled(world):
     for each in fleet.gateways:
         each.process.terminate()
         assert each.process.wait(60) == 0
-    for series in range(SERIES):
-        samples = ledger.twins.samples(f"machine-{series // SENSORS}", f"s{series % SENSORS}")
-        assert samples.values == [n / 4 for n in range(series, MESSAGES, SERIES)]
+    rows = in_a_lake(devnet.layout, tmp_path, ledger.head().height).sort_by("number").to_pydict()
+    assert rows.pop("number") == [n / 4 for n in range(MESSAGES)]
+    for n, names in enumerate(zip(rows["twin"], rows["series"], strict=True)):
+        assert names == (f"machine-{n % SERIES // SENSORS}", f"s{n % SENSORS}")
