@@ -144,7 +144,12 @@ def test_a_restored_mirror_leaves_the_lake_alone_until_it_adopts_it(tmp_path):
         (tmp_path / "saved").rename(mirror.folder)
         before = sorted(lake.rglob("*"))
         assert "Lake not checked" in user.type("mirror", "check", *mirror.where)
+        assert "adopt-lake" in user.type("mirror", "check", "--repair", *mirror.where)
         user.fail("DATABASE_FOREIGN", "mirror", "drop-lake", *mirror.where)
+        copy = "--dir", str(shutil.copytree(mirror.folder, tmp_path / "rehearsal"))
+        assert "may still use" in user.type(
+            "mirror", "drop-lake", "--abandon", *mirror.where, *copy
+        )
         mirror.start()
         plant.warns("adopt-lake")
         mirror.stop()

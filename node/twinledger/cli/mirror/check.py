@@ -156,7 +156,8 @@ def _check_tables(files: Files, chain_id: bytes, *, repair: bool) -> "TablesChec
     except LedgerError as error:
         if error.code is not Code.DATABASE_FOREIGN:
             raise
-        print_warnings([f"Lake not checked: {error.message} That is usual for a backup."])
+        advice = error.next_step if repair else "That is usual for a backup."
+        print_warnings([f"Lake not checked: {error.message} {advice}"])
         return None
 
 

@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 from sqlalchemy import Connection as Snapshot
@@ -19,7 +19,7 @@ from twinledger.cli.shell.output import print_json, print_table, spinner, time_t
 from twinledger.files.extras import missing_extra, needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database import lake_index, schema
 from twinledger.mirror.database.connecting import Database
@@ -37,6 +37,11 @@ if TYPE_CHECKING:
     from twinledger.mirror.following.iceberg_tables import LakeSettings
     from twinledger.mirror.iceberg.checking import TablesCheck
 
+_ABANDONED: Final = {
+    Code.LAKE_UNAVAILABLE: "No erasure reaches it any more, so destroy it.",
+    Code.DATABASE_FOREIGN: "Another mirror may still use it. If none does, destroy it.",
+}
+
 
 def lake_settings(
     folder: Path, typed: str | None, every_seconds: int, sql_keep: str | None = None
@@ -49,7 +54,7 @@ def lake_settings(
         if keep_us:
             raise click.UsageError("--sql-keep needs --lake, where the older samples go.")
         return None
-    for library in ("pyiceberg", "botocore", "pyarrow", "duckdb"):
+    for library in ("pyiceberg", "botocore", "numpy", "pyarrow", "duckdb"):
         if find_spec(library) is None:
             raise missing_extra("lake", ModuleNotFoundError(name=library))
     return LakeSettings(location, every_seconds, keep_us)
@@ -84,17 +89,20 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
                 raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
             with spinner("Bringing back old samples"):
                 writer.return_all_samples()
-            passed = (Code.LAKE_UNAVAILABLE, Code.DATABASE_FOREIGN) if abandon else ()
-            with spinner("Deleting the tables"), suppress_codes(*passed):
-                ownership.release(open_store(lake.location), state)
-                abandon = False
+            advice = None
+            try:
+                with spinner("Deleting the tables"):
+                    ownership.release(open_store(lake.location), state)
+            except LedgerError as error:
+                if not (abandon and (advice := _ABANDONED.get(error.code))):
+                    raise
             writer.forget_lake()
             with errors_naming(files.folder):
                 (files.folder / LINK_FILE).unlink(missing_ok=True)
     if wants_json():
-        print_json({"location": lake.location, "deleted": not abandon})
-    elif abandon:
-        click.echo(f"Gave up {lake.location}. No erasure reaches it any more, so destroy it.")
+        print_json({"location": lake.location, "deleted": not advice})
+    elif advice:
+        click.echo(f"Gave up {lake.location}. {advice}")
     else:
         click.echo(f"Deleted the tables in {lake.location}.")
 

@@ -18,6 +18,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import begin_changing_schema, is_sqlite, streamed
+from twinledger.mirror.database.migrations.additions import grant_column
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.stretches import SampleRow, Stretch, boundary_us
 from twinledger.mirror.database.values import sample_columns
@@ -83,6 +84,8 @@ def move_out(connection: Connection, move: Move) -> bool:
         return False
     if boundary_us(connection) is None:
         _replace_view(connection, RECENT_SAMPLES)
+        # With `security_invoker`, the view reads that column with its reader's rights.
+        grant_column(connection, "moved_days", "from_us", ("sample_rows", "samples", "v_samples"))
     if move.stretches:
         removed = connection.execute(_REMOVAL, [each._asdict() for each in move.stretches]).rowcount
         if removed != sum(each.samples for each in move.stretches):

@@ -3,6 +3,7 @@
 import shutil
 import threading
 
+import psycopg
 import pytest
 
 from tests.support.execution.chain import START_US
@@ -55,6 +56,25 @@ def test_only_whole_days_leave_and_the_view_has_nothing_of_them_until_they_retur
     shutil.rmtree(ledger.store)
     ledger.writer.forget_lake()
     assert (ledger.rows(ROWS), ledger.rows(view)) == (before, SAMPLES)
+
+
+@pytest.mark.parametrize("ledger", ["postgresql"], indirect=True)
+def test_a_role_under_row_level_security_still_reads_the_view_and_learns_only_the_days(ledger):
+    execute(
+        ledger.url,
+        """CREATE ROLE "10% tenant";
+        GRANT SELECT ON samples, series_ids, sample_rows TO "10% tenant";
+        ALTER VIEW samples SET (security_invoker = true);
+        ALTER TABLE sample_rows ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY low ON sample_rows USING (number < 40)""",
+    )
+    ledger.move(TO_US)
+    with psycopg.connect(ledger.url) as tenant:
+        tenant.execute('SET ROLE "10% tenant"')
+        rows = tenant.execute("SELECT time_us, number FROM samples ORDER BY 1").fetchall()
+        assert rows == SAMPLES[36:40]
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            tenant.execute("SELECT samples FROM moved_days")
 
 
 def test_nothing_leaves_unless_the_lake_has_the_same_samples(ledger):

@@ -188,6 +188,14 @@ def inherit_rights(connection: Connection, sources_by_name: Mapping[str, Sequenc
             _keep_readers_of(connection, sources, name)
 
 
+def grant_column(connection: Connection, table: str, column: str, sources: Sequence[str]) -> None:
+    """Lets each role that may read anything of some tables or views read one more column."""
+    if not is_sqlite(connection):
+        grants = (grant for source in sources for grant in _rows(connection, _GRANTS, source))
+        for role in {grant.role for grant in grants if grant.privilege_type == "SELECT"}:
+            run(connection, f"GRANT SELECT ({column}) ON {table} TO {role}")
+
+
 def _keep_readers_of(connection: Connection, sources: Sequence[str], target: str) -> None:
     """Takes a new table or view from each role that may not read the whole of all its sources."""
     secured = "SELECT 1 FROM pg_class WHERE oid = to_regclass(:name) AND relrowsecurity"
