@@ -92,7 +92,8 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
             advice = None
             try:
                 with spinner("Deleting the tables"):
-                    ownership.release(open_store(lake.location), state)
+                    ownership.require_original(store := open_store(lake.location), files.folder)
+                    ownership.release(store, state)
             except LedgerError as error:
                 if not (abandon and (advice := _ABANDONED.get(error.code))):
                     raise
@@ -110,7 +111,7 @@ def drop_lake(connection: Connection, files: Files, abandon: bool) -> None:
 @exampled_command("adopt-lake", example="twinledger mirror adopt-lake --profile auditor.toml")
 @mirror_options
 def adopt_lake(connection: Connection, files: Files) -> None:
-    """Gives a stopped mirror its Iceberg tables back, after its database was restored or replaced.
+    """Gives a stopped mirror its Iceberg tables back, after it was restored or copied.
 
     When it runs, it deletes from them what it does not have itself. Their last writer is shut out.
     """
@@ -125,7 +126,9 @@ def adopt_lake(connection: Connection, files: Files) -> None:
             store, after = open_store(lake.location), ownership.renamed(state, lake.location)
             ownership.read_marker(store)
             with errors_naming(files.folder):
+                files.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
                 Purge().save(files.folder / FOLDER_NAME)
+                LakeLink.new(files.folder, lake.location).save(files.folder)
             writer.commit_lake(lake_index.Commit(state, after))
             ownership.stamp(store, after)
     if wants_json():

@@ -1,7 +1,7 @@
 """Ties a location to one database, because its writer deletes the files that it does not know.
 
-The store's marker has the lake's id and last revision. So a copy of a mirror, whose database lacks
-that commit, stays out until an operator has it adopt the lake.
+The store's marker has the lake's id and last revision. A database that lacks this commit, or a copy
+of the mirror's folder, stays out until an operator has it adopt the lake.
 """
 
 import json
@@ -37,6 +37,14 @@ def located_elsewhere(location: str) -> LedgerError:
     """Returns the error for a second lake. No erasure would reach the first."""
     remedy = f"Name that one with --lake, or first {_DROP}."
     return LedgerError(Code.CONFIG_INVALID, f"this mirror's lake is {location}", next_step=remedy)
+
+
+def require_original(store: Store, mirror_folder: Path) -> LakeLink | None:
+    """Returns a folder's link, if it has one. Raises DATABASE_FOREIGN for a copy."""
+    link = LakeLink.load(mirror_folder)
+    if link and link.inode != mirror_folder.stat().st_ino:
+        raise _taken(store, "belongs to the mirror of which this folder is a copy")
+    return link
 
 
 def require_free(store: Store, *, may_be_new: bool) -> None:
@@ -98,8 +106,10 @@ def release(store: Store, state: LakeState | None) -> None:
         store.put(MARKER, _FREE)
 
 
-def _taken(store: Store) -> LedgerError:
-    problem = f"{store.url} has a commit that this mirror's database lacks"
+def _taken(
+    store: Store, why: str = "has a commit that this mirror's database lacks"
+) -> LedgerError:
+    problem = f"{store.url} {why}"
     remedy = "If this mirror replaces the one that made it, stop it and run its command adopt-lake."
     detail, message = f"{problem}. {remedy}", f"{problem}."
     return LedgerError(Code.DATABASE_FOREIGN, detail, message=message, next_step=remedy)

@@ -1,6 +1,7 @@
 """The two files by which a lake's writer knows of Iceberg tables, and how far they are erased."""
 
 import json
+import secrets
 from hashlib import sha256
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -15,10 +16,19 @@ _PURGE_FILE: Final = "purged.json"
 
 
 class LakeLink(NamedTuple):
-    """Where a mirror keeps Iceberg tables. The file exists before any sample goes there."""
+    """Where a mirror keeps Iceberg tables. The file exists before any sample goes there.
+
+    `inode` is that of the mirror's folder, and so differs in a copy.
+    """
 
     location: str
     secret: str
+    inode: int
+
+    @classmethod
+    def new(cls, mirror_folder: Path, location: str) -> "LakeLink":
+        """Returns one for a folder that exists."""
+        return cls(location, secrets.token_hex(16), mirror_folder.stat().st_ino)
 
     def save(self, mirror_folder: Path) -> None:
         """Stores it in the mirror's folder."""
@@ -31,7 +41,7 @@ class LakeLink(NamedTuple):
         with errors_naming(path := mirror_folder / LINK_FILE):
             try:
                 fields = json.loads(path.read_bytes())
-                return cls(str(fields["location"]), str(fields["secret"]))
+                return cls(str(fields["location"]), str(fields["secret"]), int(fields["inode"]))
             except (FileNotFoundError, NotADirectoryError):
                 return None
             except (ValueError, TypeError, KeyError):

@@ -91,6 +91,8 @@ def test_a_mirror_from_a_backup_exports_nothing_that_was_erased_since(site, owne
     site.run(op.erase_series("pump", ["a"]))
     settle(owner, tables)
     restored = Exported(site.mirrored, backup, tables.location)
+    assert "this folder is a copy" in restored.catch_up(may_fail=True)[0].detail
+    (backup / "iceberg.json").unlink()
     assert [each.code for each in restored.catch_up(may_fail=True)] == [Code.MIRROR_NOT_READY]
     assert ".25" not in in_store(tables)
 

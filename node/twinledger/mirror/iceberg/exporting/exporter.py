@@ -1,7 +1,6 @@
 """The order of the jobs, their failures, and the deletion of files that no snapshot needs."""
 
 import logging
-import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -99,13 +98,14 @@ class Exporter:
             state = read_state(connection)
         if state and state.location != location:
             raise ownership.located_elsewhere(state.location)
-        link, after = LakeLink.load(site.folder), state or ownership.renamed(None, location)
+        link = ownership.require_original(site.store, site.folder)
+        after = state or ownership.renamed(None, location)
         if state is None:
             ownership.require_free(site.store, may_be_new=link is None)
         elif not ownership.require_own(site.store, state):
             Purge().save(site.folder / FOLDER_NAME)  # a restored store can have erased samples
         if link is None:
-            link = LakeLink(location, secrets.token_hex(16))
+            link = LakeLink.new(site.folder, location)
             link.save(site.folder)
         if self._private is None or state != self._state:
             self._private, self._state = PrivateExport(site, self._member, link.secret), state
