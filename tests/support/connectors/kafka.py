@@ -46,6 +46,7 @@ class MockKafka:
         self._topics: dict[str, Topic] = {}
         monkeypatch.setattr(Cluster, "id", AsyncMock(return_value="mock"))
         monkeypatch.setattr(Cluster, "options_of", AsyncMock(return_value={}))
+        monkeypatch.setattr(Cluster, "members", AsyncMock(return_value=[]))
         monkeypatch.setattr(Cluster, "topics", self._describe)
 
     async def _describe(self, names: Iterable[str]) -> dict[str, Topic]:

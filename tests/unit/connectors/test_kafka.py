@@ -151,3 +151,27 @@ def test_the_short_path_for_flat_objects_agrees_with_the_general_one(options):
             assert not mappings._flat_items(record._replace(value=record.value + b"}"), 7)
             taken += 1
     assert taken
+
+
+def retried(letter, **options):
+    batch = batch_of(START, [], **options)
+    batch.add(letter.message, letter)
+    return [decode(row.value) for row in batch.rows[None]], batch.letters()[PARTITION]
+
+
+def test_a_retry_repeats_no_entry_of_a_list_whose_value_has_become_optional():
+    (letter,) = batch_of(START, [message([{"v": 1}, {}, {"v": 3}])]).letters()[PARTITION]
+    assert retried(letter, optional=True) == ([], [])
+
+
+def test_a_retry_is_uncertain_if_a_series_has_a_value_from_a_field_that_is_read_no_longer():
+    (letter,) = batch_of(START, [message([{"v": 1, "w": 1}, {"w": 2}])]).letters()[PARTITION]
+    values, (letter,) = retried(letter, value_at="w")
+    assert (values, letter.note.reasons[0].code) == ([], Code.READING_UNCERTAIN)
+    assert retried(letter, value_at="w") == ([1, 2], [])
+
+
+def test_a_retry_with_wrong_mappings_forgets_neither_the_series_nor_that_it_is_private():
+    (first,) = batch_of(START, [message({})], readers=["member:insurer"]).letters()[PARTITION]
+    _, (second,) = retried(first, twin="{field.typo}")
+    assert (second.note.spans, second.note.private) == (first.note.spans, {"heat"})

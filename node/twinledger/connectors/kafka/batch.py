@@ -115,6 +115,7 @@ class Batch:
         self.counts["recorded"] += 1
         self._entries += [_Entry(stretch, offset, first_id, items, message, earlier)] * len(items)
         stretch.masks[offset] = mask
+        doubtful = _remapped(earlier, items) if earlier else ()
         for index, (route, row, number) in enumerate(items):
             if mask > 0 and mask >> index & 1:
                 continue
@@ -122,7 +123,14 @@ class Batch:
                 error = row.error if isinstance(row, Fault) and mask != UNKNOWN else _UNCERTAIN
                 self._errors[first_id + index] = error
                 self.faults.append((message.topic, error))
-            elif not (earlier and label_of(route, row, number) in earlier.settled):
+            elif not earlier:
+                self.rows[route.privacy].append(row)
+            elif (label := label_of(route, row, number)) in earlier.settled:
+                continue
+            elif label.partition(".")[0] in doubtful:
+                self._errors[first_id + index] = _UNCERTAIN
+                self.faults.append((message.topic, _UNCERTAIN))
+            else:
                 self.rows[route.privacy].append(row)
 
     def keep(self, record: Message, letter: Letter) -> None:
@@ -188,6 +196,12 @@ class Batch:
                 reasons[_reason(error, series)] = None
             elif isinstance(row, Row):
                 settled.add(label_of(route, row, number))
+        private = {each.name for each in self._mapper.routes[message.topic] if each.privacy}
+        if earlier := entry.earlier:  # wrong mappings must cost neither its copy nor its protection
+            private |= earlier.private
+            for twin_id, name, *ends_us in earlier.spans:
+                times[twin_id, name] += ends_us
+                times.pop(None, None)
         spans = [(*series, min(own), max(own)) for series, own in times.items() if series]
         return Note(
             topic=message.topic,
@@ -195,11 +209,19 @@ class Batch:
             partition=message.partition,
             offset=message.offset,
             time_ms=message.time_ms,
-            reasons=[*reasons][:_REASONS_MAX],
+            reasons=sorted(reasons, key=lambda it: it.code != _UNCERTAIN.code)[:_REASONS_MAX],
             settled=settled,
             spans=[] if None in times or len(spans) > _SERIES_NOTED_MAX else spans,
-            private={each.name for each in self._mapper.routes[message.topic] if each.privacy},
+            private=private,
         )
+
+
+def _remapped(note: Note, items: list[Item]) -> set[str]:
+    """Returns the targets that got a value from a part of the message which is read no longer."""
+    if any(each.code == _UNCERTAIN.code for each in note.reasons):  # the operator takes the risk
+        return set()
+    labels = {label_of(route, row, number) for route, row, number in items if isinstance(row, Row)}
+    return {each.partition(".")[0] for each in note.settled - labels}
 
 
 def _reason(error: LedgerError, series: tuple[str, str] | None) -> Reason:

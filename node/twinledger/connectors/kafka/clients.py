@@ -6,6 +6,7 @@ rebalance, and no rebalance or committed offset moves a reader.
 
 import asyncio
 import threading
+import zlib
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future
@@ -185,6 +186,12 @@ class Cluster:
             await asyncio.sleep(_TIMEOUT_SECONDS / _COORDINATOR_ATTEMPTS)
         return {Partition(each.topic, each.partition): each.metadata or "" for each in offsets}
 
+    async def members(self) -> list[str]:
+        """Returns the client ids in the group. Only a member asks, as it needs a coordinator."""
+        group = self.settings.group
+        futures = self._admin.describe_consumer_groups([group], request_timeout=_TIMEOUT_SECONDS)
+        return [it.client_id for it in (await self._answer(futures[group], group)).members]
+
     async def create(self, topic: str, options: dict[str, str], *, is_trial: bool) -> None:
         """Creates a topic with one partition, unless it exists."""
         wanted = [NewTopic(topic, 1, config=options)]
@@ -324,11 +331,18 @@ class Member:
         partitions: Its share; None until it has one, and during a rebalance.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, digests: Mapping[str, str]) -> None:
+        """Its client id tells the others the digest of each topic's mappings."""
+        self._cluster = cluster
+        self._marks = {
+            topic: (f"-{zlib.crc32(topic.encode()):08x}.", digests[topic])
+            for topic in cluster.settings.topics
+        }
         timeout_ms = cluster.settings.cluster.session_timeout_seconds * 1000
         self.partitions: frozenset[Partition] | None = None
         self._consumer = cluster.consumer(
             {
+                "client.id": "twinledger" + "".join(map("".join, self._marks.values())),
                 "partition.assignment.strategy": "roundrobin",
                 "session.timeout.ms": timeout_ms,
                 "heartbeat.interval.ms": min(timeout_ms // 3, 3000),
@@ -358,6 +372,16 @@ class Member:
             if error and not any(it in error.name() for it in ("UNKNOWN_TOPIC", "UNKNOWN_PART")):
                 return _error_of(error, "the group")
             await asyncio.sleep(5 * POLL_SECONDS)
+
+    async def disputed(self, partitions: Collection[Partition]) -> set[Partition]:
+        """Returns those of some partitions for which another member has other mappings."""
+        members = await self._cluster.members() if partitions else []
+        topics = {
+            topic
+            for topic, (mark, digest) in self._marks.items()
+            if any(mark in each and mark + digest not in each for each in members)
+        }
+        return {each for each in partitions if each.topic in topics}
 
     def check(self) -> None:
         """Raises the error that has ended its membership, if there is one."""

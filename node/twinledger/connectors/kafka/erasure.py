@@ -1,6 +1,8 @@
 """Destroys the copies of rejected messages that have a reading which is erased or has expired.
 
 A letter without the copy takes the key of each, and Kafka's compaction then removes the first.
+A letter that a retry has passed gets a tombstone: its readings may have gone to other series than
+its note names, and their erasure would miss it.
 """
 
 import time
@@ -8,9 +10,10 @@ from contextlib import aclosing
 
 from twinledger.client import Ledger
 from twinledger.client.internal.writing import KnownTerms, by_twin, has_private_series, writer_of
-from twinledger.connectors.kafka.clients import Cluster
+from twinledger.connectors.kafka.clients import Cluster, messages_in
 from twinledger.connectors.kafka.letters import Letters, Note
 from twinledger.connectors.kafka.messages import Message
+from twinledger.connectors.kafka.positions import Positions
 from twinledger.connectors.private_rows import gone_periods
 from twinledger.connectors.private_table import Series
 
@@ -25,11 +28,11 @@ class Eraser:
         self._latest: dict[Series, int] = {}
         """The offset of each series' latest copy."""
         self._gone: dict[Series, list[range]] = {}
-        self._end = 0
+        self._end = self._retried = 0
         self._replaced_ms: tuple[int, int] | None = None
         """The times of the first and the last replacement that may be in the open segment."""
 
-    async def sweep(self) -> int:
+    async def sweep(self, positions: Positions) -> int:
         """Returns the number of copies that it has replaced."""
         if not await has_private_series(self._session):
             return 0
@@ -41,8 +44,8 @@ class Eraser:
                 if note.has_copy:
                     self._latest.update((span[:2], record.offset) for span in note.spans)
                 if note.erased:
-                    first_ms = self._replaced_ms[0] if self._replaced_ms else record.time_ms
-                    self._replaced_ms = first_ms, record.time_ms
+                    self._note_replacement(record.time_ms)
+        await self._drop_retried(positions, log)
         await self._close_segment()
         if self._latest:
             await self._terms.refresh(by_twin(self._latest))
@@ -51,6 +54,34 @@ class Eraser:
         count = await self._replace(new if is_known else log, gone) if gone else 0
         self._gone, self._end = gone, log.stop
         return count
+
+    def _note_replacement(self, time_ms: int) -> None:
+        times_ms = time_ms, *(self._replaced_ms or ())
+        self._replaced_ms = min(times_ms), max(times_ms)
+
+    async def _drop_retried(self, positions: Positions, log: range) -> None:
+        own, start = self._letters.partition, max(self._retried, log.start)
+        if not ((position := positions.of.get(own)) and start < position.offset <= log.stop):
+            return
+        topic = (await self._cluster.topics([own.topic])).get(own.topic)
+        if not topic or topic.id != position.topic_id:
+            return
+        async with aclosing(self._letters.read(range(start, position.offset))) as letters:
+            keys = {
+                record.key
+                async for record, (note, _) in letters
+                if note.has_copy and note.owner == positions.name
+            }
+        later = range(start, log.stop if keys else start)
+        async with aclosing(messages_in(self._cluster, own, later)) as records:
+            async for record in records:
+                if record.value is None and record.key in keys:
+                    keys.remove(record.key)
+                    self._note_replacement(record.time_ms)
+        if keys:
+            await self._cluster.write(Message(*own, 0, 0, key, None, []) for key in keys)
+            self._note_replacement(time.time_ns() // 10**6)
+        self._retried = position.offset
 
     async def _close_segment(self) -> None:
         """Kafka compacts no open segment, and closes an old one only for a further record."""

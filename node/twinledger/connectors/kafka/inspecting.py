@@ -152,8 +152,8 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
 
 
 async def _check_letters(letters: Letters) -> str:
+    await letters.create(is_trial=True)
     if not await letters.exists():
-        await letters.create(is_trial=True)
         return "will be created for rejected messages"
     if await letters.compaction_ms():
         return "takes rejected messages"

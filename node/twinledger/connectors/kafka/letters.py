@@ -17,10 +17,13 @@ from pydantic import BaseModel, ValidationError
 from twinledger.connectors.kafka.clients import Cluster, messages_in
 from twinledger.connectors.kafka.messages import Message
 from twinledger.connectors.kafka.positions import ALL, Partition, Position, Positions
+from twinledger.ledger.errors import Code, LedgerError
 
 _NOTE: Final = "twinledger-note"
 _KEY: Final = "twinledger-key"
 _LETTER_BYTES_MAX: Final = 900_000
+_RECORD_BYTES: Final = 1_000_000
+"""The topic must take so much at once: the library's largest batch of records."""
 _HEADER_BYTES: Final = 10
 _COMPACTION_MS: Final = 3_600_000
 _COMPACTION_MS_MAX: Final = 7 * 24 * _COMPACTION_MS
@@ -44,6 +47,7 @@ class Note(BaseModel):
         private: The templates of its topic's series that had readers.
         has_copy: Whether the letter has the message. Otherwise a retry reads the original.
         erased: Whether this replaces an earlier letter, to destroy its copy.
+        owner: The name of the positions, since others may share the topic.
         bundle: Its bundle.
         previous: The bundle before that.
         token: The position that was to be moved. While it stands, the bundle may yet count.
@@ -60,6 +64,7 @@ class Note(BaseModel):
     private: set[str]
     has_copy: bool = True
     erased: bool = False
+    owner: str = ""
     bundle: str = ""
     previous: str = ""
     token: str = ""
@@ -84,11 +89,18 @@ class Letters:
         return bool(await self._cluster.topics([self.partition.topic]))
 
     async def create(self, *, is_trial: bool = False) -> None:
-        """Creates the topic, unless it exists."""
-        if not await self.exists():
+        """Creates the topic, or raises CONFIG_INVALID if it exists and would refuse letters."""
+        if await self.exists():
+            options = await self._cluster.options_of(topic := self.partition.topic)
+            if int(options.get("max.message.bytes") or _RECORD_BYTES) < _RECORD_BYTES:
+                detail = f"the topic {topic} takes only small messages"
+                step = f"In Kafka, raise its max.message.bytes to at least {_RECORD_BYTES}."
+                raise LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
+        else:
             size = self._cluster.settings.rejected.max_mib << 20
             options = {
                 "cleanup.policy": "compact,delete",
+                "max.message.bytes": str(_RECORD_BYTES),
                 "retention.ms": "-1",
                 "retention.bytes": str(size),
                 "segment.bytes": str(size // 4),
@@ -120,7 +132,7 @@ class Letters:
         bundle, records = secrets.token_hex(8), []
         for number, (note, message) in enumerate(letters):
             note.bundle, note.previous = bundle, positions.of[source].letters
-            note.token = positions.tokens[source]
+            note.owner, note.token = positions.name, positions.tokens[source]
             note.has_copy &= not may_be_private or (can_erase and bool(note.spans))
             records.append(self.record_of(f"{bundle}-{number}".encode(), note, message))
         await self._cluster.write(records)

@@ -12,10 +12,10 @@ from twinledger.connectors.kafka.settings import PART, Settings, TopicMapping
 from twinledger.connectors.mapping.clocks import JUMP_US, Clocks, Series
 from twinledger.connectors.mapping.payloads import (
     content_of,
-    entries_of,
     is_absent,
     looks_like_code,
     measurement_of,
+    numbered_entries,
     part_at,
     time_of,
     unreadable,
@@ -60,7 +60,7 @@ class Route:
     """A mapping, prepared for many messages.
 
     Attributes:
-        rank: How many earlier mappings of its topic have the same templates.
+        rank: How many earlier mappings of its topic have the same templates and paths.
         absences: The messages without its value; -1 once there has been one.
         is_flat: Whether it makes one sample from the key and the outermost fields of an object.
     """
@@ -128,9 +128,10 @@ class Mapper:
         ranks = Counter[object]()
         for each in settings.readings:
             templates = each.topic, each.twin, each.series, each.property
-            route = Route(each, usual if usual.is_asked else None, ranks[templates])
+            alike = *templates, each.each_at, each.value_at
+            route = Route(each, usual if usual.is_asked else None, ranks[alike])
             self.routes.setdefault(each.topic, []).append(route)
-            ranks[templates] += 1
+            ranks[alike] += 1
         self.digests = {it: _digest([r.mapping for r in own]) for it, own in self.routes.items()}
         self.digests[settings.rejected_topic] = _digest(settings.readings)
         self._flat = {it: own for it, own in self.routes.items() if all(r.is_flat for r in own)}
@@ -202,7 +203,7 @@ class Mapper:
             try:  # one bad value does not cost the message's others
                 if mapping.text not in contents:
                     contents[mapping.text] = _content(payload, mapping.text)
-                entries = entries_of(mapping, content := contents[mapping.text])
+                entries = numbered_entries(mapping, content := contents[mapping.text])
             except LedgerError as error:
                 items.append((route, _fault(error, route, message, None, None), 0))
                 continue
@@ -212,7 +213,7 @@ class Mapper:
                 self._note_absence(route, has_value=bool(entries))
             if route.is_bare and looks_like_code(payload, is_property=not mapping.series):
                 self._clocks.warnings.append(LedgerError(Code.NUMBER_AMBIGUOUS))
-            for number, entry in enumerate(entries):
+            for number, entry in entries:
                 try:
                     series = route.series_of(message, content, entry)
                     row = self._row(route, series, entry, message, number, first_id + len(items))
@@ -255,9 +256,9 @@ class Mapper:
 
 
 def label_of(route: Route, row: Row, number: int) -> str:
-    """Names a reading within its message, and stays the same when another mapping is mended."""
-    text = f"{row.subject} {route.rank} {number}"
-    return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
+    """Names a reading within its message as TARGET.SOURCE, whatever other mappings there are."""
+    parts = row.subject, f"{route.mapping.each_at} {route.value_at} {route.rank} {number}"
+    return ".".join(hashlib.blake2b(it.encode(), digest_size=6).hexdigest() for it in parts)
 
 
 def without_value(error: LedgerError) -> LedgerError:

@@ -68,6 +68,8 @@ async def survey(
             start = _continued(position, first, log)
         elif (remark := remarks.get(partition, "")).startswith(group_remark(ledger, "")):
             start = f"its group has recorded it before, with positions in {remark.split()[-1]}"
+        elif Partition(partition.topic, 0) in positions.of:  # it was added later
+            start = _continued(replace(first, steps=((0, 0),)), first, log)
         else:
             start = first
         if isinstance(start, str):
@@ -78,13 +80,21 @@ async def survey(
     return result
 
 
-async def register(cluster: Cluster, ledger: Ledger, positions: Positions) -> None:
-    """Gives all partitions of new topics a position at once, so `start` holds for no later one."""
-    settings, known = cluster.settings, {each.topic for each in positions.of}
+async def register(
+    cluster: Cluster, ledger: Ledger, positions: Positions, awaited: Collection[str] = ()
+) -> None:
+    """Gives all partitions of new topics a position, so `start` holds for no later one.
+
+    That can take several transactions, so partition 0 comes last and marks a topic as known.
+    The `awaited` topics did not exist when the connector began, so all their messages are new.
+    """
+    settings, known = cluster.settings, {each.topic for each in positions.of if each.number == 0}
     if names := {*settings.topics, settings.rejected_topic} - known:
-        result = await survey(cluster, ledger, positions, await partitions_of(cluster, names))
+        new = {*await partitions_of(cluster, names)} - positions.of.keys()
+        result = await survey(cluster, ledger, positions, sorted(new, reverse=True))
+        older = {*settings.topics} - {*awaited}
         for partition, position in result.starts.items():
-            if settings.cluster.start == "latest" and partition.topic in settings.topics:
+            if settings.cluster.start == "latest" and partition.topic in older:
                 result.starts[partition] = position.advanced({}, result.logs[partition].stop)
         await result.commit(positions)
 
@@ -100,6 +110,7 @@ async def move(cluster: Cluster, ledger: Ledger, partition: Partition, offset: i
     topic = (await cluster.topics([partition.topic]))[partition.topic]
     new = Position(await cluster.id(), topic.id, ((offset, 0),))
     positions = await Positions.read(ledger, cluster.settings.ledger.positions)
+    await register(cluster, ledger, positions)
     old = positions.of.get(partition, new)
     await positions.move(
         {partition: replace(new, letters=old.letters, gaps=old.gaps, last_gap=old.last_gap)}

@@ -142,6 +142,7 @@ class Positions:
 
     def __init__(self, ledger: Ledger, twin: Twin) -> None:
         self._writer, self._twin, self._roster = writer_of(ledger), twin, ""
+        self._ledger = ledger
         self.of: dict[Partition, Position] = {}
         self.tokens: dict[Partition, str] = {}
         for path, value in twin.reported.items():
@@ -176,6 +177,11 @@ class Positions:
             step = f"Set ledger.positions to a twin of {member} that the connector may read whole."
             raise _unusable(f"{twin_id} is another member's, retired or hidden in part", step)
         return cls(ledger, twin)
+
+    @property
+    def name(self) -> str:
+        """Tells them from the positions in another twin or ledger."""
+        return f"{self._ledger.chain_id.hex()[:16]} {self._twin.id}"
 
     @property
     def moves_max(self) -> int:

@@ -4,11 +4,13 @@ It is in its group only while it reaches the ledger, so others take over from on
 """
 
 import asyncio
+import logging
 import random
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import aclosing, nullcontext
+from functools import cache
 from typing import Final, NoReturn
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -22,7 +24,13 @@ from twinledger.connectors.kafka.delivery import Delivery
 from twinledger.connectors.kafka.erasure import Eraser
 from twinledger.connectors.kafka.letters import Letters
 from twinledger.connectors.kafka.messages import Mapper, Message, without_value
-from twinledger.connectors.kafka.partitions import group_remark, missing_topic, register, survey
+from twinledger.connectors.kafka.partitions import (
+    Survey,
+    group_remark,
+    missing_topic,
+    register,
+    survey,
+)
 from twinledger.connectors.kafka.positions import Outdated, Partition, Positions
 from twinledger.connectors.kafka.settings import Settings
 from twinledger.connectors.metrics import problems_metric, serving_metrics
@@ -43,6 +51,17 @@ _OUTDATED_MAX: Final = 8
 _SLICE: Final = 1000
 """After so many messages, other tasks get a turn."""
 _OF_SETTINGS: Final = (Code.KAFKA_REFUSED, Code.CONFIG_INVALID, Code.POSITION_UNUSABLE)
+_DISPUTED: Final = LedgerError(
+    Code.READINGS_DELAYED,
+    message="It waits, because another connector of the group has other mappings for this topic.",
+    next_step="Only one of them gets each message, so give all the same [[readings]].",
+)
+_REMAPPED: Final = (
+    "%s was recorded with other mappings until now. Each message is read only once, so keep all"
+    " mappings of a topic in one file."
+)
+
+_logger = logging.getLogger(__name__)
 
 
 class Connector:
@@ -55,6 +74,7 @@ class Connector:
         lag: How many of their offsets were not settled at the latest review.
         gaps: How many gaps they have ever had.
         failures: How often in a row it has had to begin again.
+        awaited: The topics that it has ever found missing.
     """
 
     def __init__(
@@ -71,6 +91,8 @@ class Connector:
         self.readings = Counter(recorded=0, rejected=0, discarded=0)
         self.share: frozenset[Partition] | None = None
         self.lag = self.gaps = self.failures = 0
+        self.warn_once = cache(_logger.warning)
+        self.awaited = set[str]()
         self._announced: frozenset[Partition] | None = None
 
     async def run(self) -> NoReturn:
@@ -101,7 +123,7 @@ class Connector:
         ) as ledger:
             await Positions.read(ledger, self.settings.ledger.positions)
             await Letters(cluster).create()
-            async with aclosing(Member(cluster)) as member:
+            async with aclosing(Member(cluster, self.mapper.digests)) as member:
                 await _Connection(self, cluster, member, ledger).run()
 
     async def pause(self) -> None:
@@ -176,6 +198,7 @@ class _Connection:
         self._share: frozenset[Partition] | None = None
         self._stopped: dict[Partition, LedgerError] = {}
         self._followed: Collection[Partition] = ()
+        self._disputed = set[Partition]()
         self._review_at = 0.0
 
     async def run(self) -> NoReturn:
@@ -191,21 +214,36 @@ class _Connection:
         """Returns the offsets from which to read its share."""
         self._share = self._member.partitions
         positions = self._positions = await Positions.read(self._ledger, self._twin_id)
-        await register(self._cluster, self._ledger, positions)
+        await register(self._cluster, self._ledger, positions, self._connector.awaited)
         result = await survey(self._cluster, self._ledger, positions, self._share or ())
         for partition, start in result.starts.items():
-            if start.gaps > positions.of.get(partition, start).gaps:
+            if start.gaps > (positions.of[partition].gaps if partition in positions.of else 0):
                 self._problems.resolve(str(partition))  # so that each gap is printed
                 self._problems.report(
                     str(partition), LedgerError(Code.MESSAGES_LOST, start.last_gap)
                 )
         await result.commit(positions)
+        await self._stop_disputed(result)
         for partition in result.starts:
             self._problems.resolve(str(partition), Code.POSITION_UNUSABLE)
         self._stopped, self._followed = result.stopped, result.starts.keys()
         await self._review()
         self._connector.note_share(self._share)
         return {partition: start.offset for partition, start in result.starts.items()}
+
+    async def _stop_disputed(self, result: Survey) -> None:
+        """New mappings wait for the old connectors to end, or each would miss some messages."""
+        digests, starts = self._connector.mapper.digests, result.starts
+        changed = {it for it, start in starts.items() if start.mappings != digests[it.topic]}
+        disputed = await self._member.disputed(changed)
+        for partition in self._disputed - disputed:
+            self._problems.resolve(str(partition), _DISPUTED.code)
+        for topic in {it.topic for it in changed - disputed if starts[it].mappings}:
+            self._connector.warn_once(_REMAPPED, topic)
+        for partition in disputed:
+            result.stopped[partition] = _DISPUTED
+            del starts[partition]
+        self._disputed = disputed
 
     async def _follow(self, offsets: dict[Partition, int]) -> None:
         """Records batch after batch, until its share changes."""
@@ -222,6 +260,8 @@ class _Connection:
                     await self._send(batch)
                     batch, due_at = Batch(self._positions, mapper), now + seconds
                 if now >= self._review_at:
+                    if await self._member.disputed(self._disputed) != self._disputed:
+                        return
                     await self._compare_positions()
                     await self._review()
                     if not batch.partitions and self._share is not None:
@@ -263,6 +303,7 @@ class _Connection:
             if topic in topics:
                 problems.resolve(f"topic {topic}", Code.KAFKA_UNAVAILABLE)
             else:
+                self._connector.awaited.add(topic)
                 problems.report(f"topic {topic}", missing_topic(topic))
         for partition, error in self._stopped.items():
             problems.report(str(partition), error)
@@ -280,7 +321,7 @@ class _Connection:
 
     async def _review_letters(self) -> None:
         subject = f"topic {self._letters.partition.topic}"
-        if count := await self._eraser.sweep():
+        if count := await self._eraser.sweep(self._positions):
             error = LedgerError(Code.SERIES_ERASED, "rejected messages were destroyed with it")
             self._problems.report(subject, error, count)
         position = self._positions.of.get(self._letters.partition)

@@ -70,6 +70,11 @@ def entries_of(mapping: PayloadMapping, content: Any) -> list[Any]:
     Raises:
         LedgerError: PAYLOAD_UNREADABLE.
     """
+    return [entry for _, entry in numbered_entries(mapping, content)]
+
+
+def numbered_entries(mapping: PayloadMapping, content: Any) -> list[tuple[int, Any]]:
+    """Does the same, with each one's index in its list. Entries without a value count too."""
     path = mapping.value_at
     if mapping.each_at:
         if mapping.optional and is_absent(content, mapping.each_at):
@@ -80,7 +85,7 @@ def entries_of(mapping: PayloadMapping, content: Any) -> list[Any]:
         entries = content
     else:
         entries = [content]
-    return [each for each in entries if not (mapping.optional and is_absent(each, path))]
+    return [it for it in enumerate(entries) if not (mapping.optional and is_absent(it[1], path))]
 
 
 def measurement_of(

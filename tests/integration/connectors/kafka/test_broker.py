@@ -3,6 +3,7 @@
 import subprocess
 import sys
 import urllib.request
+from contextlib import ExitStack
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -12,6 +13,7 @@ from tests.support.cli.commands import invoke
 from tests.support.connectors.kafka import GATEWAY, PRIVATE
 from twinledger.client import Effect, Permission
 from twinledger.connectors.kafka import letters
+from twinledger.connectors.kafka.positions import Outdated, Positions
 from twinledger.devnet.creation import free_ports
 
 pytestmark = pytest.mark.full
@@ -231,3 +233,84 @@ def test_a_wrong_password_or_certificate_ends_the_start_and_no_secret_is_printed
         assert "KAFKA_REFUSED" in ended.stderr
         assert cause in ended.stderr
         assert "hunter2" not in ended.stdout + ended.stderr
+
+
+def test_other_mappings_wait_until_the_connector_with_the_old_ones_has_ended(plant, caplog):
+    with ExitStack() as old:
+        old.enter_context(plant.running())
+        for partition in (0, 1):
+            plant.pulses(0, partition=partition)
+        plant.until_settled()
+        plant.configure(heat="")
+        with plant.running():
+            plant.until_reported("has other mappings")
+            old.close()
+            for partition in (0, 1):
+                plant.send({"heat": partition}, partition=partition)
+            plant.until_settled()
+    assert plant.values("heat") == [0, 1]
+    assert "other mappings until now" in caplog.text
+
+
+def test_no_copy_outlasts_a_retry_that_records_it_under_another_name(plant, kafka, monkeypatch):
+    monkeypatch.setattr(letters, "_COMPACTION_MS", 100)
+    topic = f"{plant.positions}.rejected"
+    plant.configure(pulse=PRIVATE)
+    plant.pulses("confidential", key=plant.twin.removeprefix("bed-"))
+    plant.pulses("stranger", key="unknown")
+    with plant.running():
+        plant.until_settled()
+        assert b"confidential" in stored(kafka, topic)
+        plant.file.write_text(plant.file.read_text().replace("{key}", "bed-{key}"))
+        assert plant.command("retry")["recorded"] == 1
+        plant.until(
+            lambda: b"confidential" not in (it := stored(kafka, topic)) and b"stranger" in it
+        )
+    status = plant.command("status")
+    assert (status["rejected"], status["problems"]) == (1, [])
+
+
+def test_a_new_partition_that_has_lost_messages_before_it_is_seen_has_a_gap(plant, kafka, admin):
+    plant.pulses(0)
+    plant.drain()
+    done(admin.create_partitions([NewPartitions(plant.topic, 3)]))
+    plant.until(lambda: 2 in plant.producer.list_topics(plant.topic).topics[plant.topic].partitions)
+    plant.pulses(1, 2, partition=2)
+    done(admin.delete_records([TopicPartition(plant.topic, 2, 1)]))
+    plant.drain()
+    plant.until_reported("offsets 0 to 0")
+    assert plant.values() == [0, 2]
+
+
+def test_an_interrupted_first_start_at_the_latest_reads_no_older_message(plant, monkeypatch):
+    commit = Positions.commit
+
+    async def interrupted(*arguments):
+        await commit(*arguments)
+        raise Outdated("interrupted")
+
+    monkeypatch.setattr(Positions, "moves_max", 1)
+    monkeypatch.setattr(Positions, "commit", interrupted)
+    plant.configure('start = "latest"', pulse="")
+    for partition in (0, 1):
+        plant.pulses(0, partition=partition)
+    plant.drain()
+    assert not plant.client.twins.get(plant.twin).series
+
+
+def test_a_start_at_the_latest_skips_nothing_of_a_topic_that_comes_later(plant, kafka):
+    plant.topic += "-later"
+    plant.configure('start = "latest"', pulse="")
+    with plant.running():
+        plant.until_reported("has no topic")
+        kafka.make_topic(plant.topic)
+        plant.pulses(1)
+        plant.until_settled()
+    assert plant.values() == [1]
+
+
+def test_a_topic_that_is_too_small_for_rejected_messages_is_refused(plant, admin):
+    topic = f"{plant.positions}.rejected"
+    done(admin.create_topics([NewTopic(topic, 1, config={"max.message.bytes": "100000"})]))
+    plant.until(lambda: topic in admin.list_topics().topics)
+    assert "max.message.bytes" in invoke("connect", "kafka", plant.file, "--check").output
