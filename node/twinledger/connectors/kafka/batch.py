@@ -45,9 +45,9 @@ class _Entry(NamedTuple):
     earlier: Note | None
 
 
-def anchor_of(message: Message) -> tuple[int, int]:
+def anchor_of(message: Message) -> tuple[int, int, int]:
     """Returns enough to tell a message from another at its offset, and nothing of its content."""
-    return message.offset, zlib.crc32(str(message.time_ms).encode()) & 0xFFFF
+    return message.offset, zlib.crc32(str(message.time_ms).encode()) & 0xFFFF, message.leader_epoch
 
 
 class Batch:
@@ -230,6 +230,6 @@ def _reason(error: LedgerError, series: tuple[str, str] | None) -> Reason:
 
 def _position(stretch: _Stretch, masks: dict[int, int]) -> Position:
     position = stretch.start.advanced(masks, stretch.end)
-    if stretch.last and stretch.last.offset < position.offset:
+    if stretch.last and anchor_of(stretch.last) > position.anchor:
         return replace(position, anchor=anchor_of(stretch.last))
     return position

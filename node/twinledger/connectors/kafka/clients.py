@@ -219,7 +219,7 @@ class Cluster:
             self._producer = self._client(Producer, options | {"queue.buffering.max.messages": 0})
         results, count, topic = list[KafkaError | None](), 0, ""
         try:
-            for topic, partition, _, _, key, value, headers in messages:
+            for topic, partition, _, _, key, value, headers, _ in messages:
                 self._producer.produce(
                     topic,
                     value,
@@ -279,6 +279,7 @@ class Reader:
                 it.key(),
                 it.value(),
                 _headers(it),
+                it.leader_epoch() or 0,
             )
         if error.name() == "_PARTITION_EOF":
             return End(it.topic(), it.partition(), it.offset())

@@ -54,6 +54,7 @@ class Message(NamedTuple):
     key: bytes | None
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
+    leader_epoch: int = 0
 
 
 class Route:
@@ -149,7 +150,7 @@ class Mapper:
 
     def _flat_items(self, message: Message, first_id: int) -> list[Item] | None:
         """Does what `_any_items` does, faster, for a sound object of numbers; else returns None."""
-        topic, _, _, time_ms, key, payload, _ = message
+        topic, _, _, time_ms, key, payload, _, _ = message
         if not ((routes := self._flat.get(topic)) and payload and len(payload) <= _FLAT_BYTES_MAX):
             return None
         items: list[Item] = []

@@ -142,24 +142,45 @@ def _continued(position: Position, first: Position, log: range) -> Position | st
 
 
 async def _check_anchors(cluster: Cluster, result: Survey) -> None:
-    """Stops each partition whose log was truncated, and has since grown past its position."""
-    anchors = {
-        partition: each.anchor
+    """Stops each partition whose log was truncated, and has since grown past its position.
+
+    Compaction may have removed the anchor. But a message that took a passed offset is of a later
+    leader than the anchor was.
+    """
+    stretches = {
+        partition: range(each.anchor[0], each.anchor[0] + 1)
+        if partition.topic == cluster.settings.rejected_topic  # not all its records are anchors
+        else range(each.anchor[0], max(each.anchor[0] + 1, each.steps[-1][0]))
         for partition, each in result.starts.items()
         if each.anchor and each.anchor[0] in result.logs[partition]
     }
-    if not anchors:
-        return
-    async with aclosing(Reader(cluster, {it: at[0] for it, at in anchors.items()})) as reader:
-        while anchors:
+    while stretches:
+        last, earlier = await _last_messages(cluster, stretches), {}
+        for partition, offsets in stretches.items():
+            anchor, start = result.starts[partition].anchor, result.logs[partition].start
+            if (message := last.get(partition)) is None:
+                earlier[partition] = range(max(start, offsets[0] - 64 * len(offsets)), offsets[0])
+            elif message.leader_epoch > anchor[2] or (
+                message.offset == anchor[0] and anchor_of(message) != anchor
+            ):
+                detail = f"the log was truncated: offset {message.offset} has another message now"
+                result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, detail)
+                del result.starts[partition]
+        stretches = {partition: offsets for partition, offsets in earlier.items() if offsets}
+
+
+async def _last_messages(
+    cluster: Cluster, stretches: dict[Partition, range]
+) -> dict[Partition, Message]:
+    """Returns the last message at some offsets of each partition that has one there."""
+    last, waiting = {}, dict(stretches)
+    async with aclosing(Reader(cluster, {it: at.start for it, at in waiting.items()})) as reader:
+        while waiting:
             event = await reader.next()
-            if anchor := anchors.pop(partition := Partition(*event[:2]), None):
-                reader.pause(partition)
-                if (
-                    isinstance(event, Message)
-                    and event.offset == anchor[0]
-                    and anchor_of(event) != anchor
-                ):
-                    detail = f"the log was truncated: offset {event.offset} has another message now"
-                    result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, detail)
-                    del result.starts[partition]
+            if offsets := waiting.get(partition := Partition(*event[:2])):
+                if isinstance(event, Message) and event.offset in offsets:
+                    last[partition] = event
+                if not isinstance(event, Message) or event.offset >= offsets[-1]:
+                    reader.pause(partition)
+                    del waiting[partition]
+    return last

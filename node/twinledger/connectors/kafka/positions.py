@@ -54,7 +54,7 @@ class Position:
         steps: Ascending offsets, each with the mask of the messages from there on. The mask before
             the first is ALL, and the last is 0. Between two batches there is only one.
         mappings: The digest of the mappings by which the masks count readings.
-        anchor: The offset of a settled message and a checksum of its timestamp, if there is one.
+        anchor: The last message read, if any: its offset, a checksum of its time, its leader epoch.
         letters: The latest bundle of this partition's messages that were set aside.
         gaps: How often messages were deleted before they were settled.
         last_gap: A sentence about the latest time.

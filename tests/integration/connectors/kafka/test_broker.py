@@ -141,6 +141,25 @@ def test_a_truncated_log_stops_its_partition_until_an_operator_moves_it(plant, k
     assert plant.values() == [*range(6)]
 
 
+def test_a_truncation_is_noticed_although_the_last_offset_has_no_message_now(plant, kafka):
+    plant.pulses(0)
+    (file,) = kafka.folder.glob(f"data/{plant.topic}-0/*.log")
+    backup = file.read_bytes()
+    plant.pulses(1, 2)
+    plant.drain()
+    kafka.kill()
+    file.write_bytes(backup)
+    kafka.start()
+    plant.producer = Producer({"bootstrap.servers": kafka.address, "transactional.id": plant.topic})
+    plant.producer.init_transactions(60)
+    for value in (3, 4):
+        plant.producer.begin_transaction()
+        plant.pulses(value)
+        plant.producer.commit_transaction()
+    with plant.running():
+        plant.until_reported("offset 1 has another message")
+
+
 def test_an_erasure_reaches_the_copies_of_rejected_messages(plant, kafka, monkeypatch):
     monkeypatch.setattr(letters, "_COMPACTION_MS", 100)
     topic = f"{plant.positions}.rejected"
