@@ -158,6 +158,8 @@ class _AnyTables(Section):
 
 def is_for_kafka(path: Path) -> bool:
     """Tells the settings of this connector from those for MQTT."""
+    if not path.is_file():  # a pipe can be read only once
+        return False
     if tables := read_settings(path, _AnyTables).model_fields_set & {"cluster", "broker"}:
         return "cluster" in tables
     return bool(setting_variables(KAFKA_PREFIX)) and not setting_variables(MQTT_PREFIX)

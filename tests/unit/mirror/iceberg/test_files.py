@@ -27,7 +27,7 @@ def test_labels_in_several_dictionaries_are_stored_as_text_with_their_true_bound
 
 @pytest.mark.parametrize(
     "times",
-    [range(0, 10**10, 10**6), sorted(random.Random(1).sample(range(10**10), 273)) * 30],
+    [range(0, 7 * 10**10, 10**6), sorted(random.Random(1).sample(range(10**10), 273)) * 250],
     ids=["steady", "shared"],
 )
 def test_a_steady_or_shared_time_takes_less_than_a_byte(times):

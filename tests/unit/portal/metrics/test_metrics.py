@@ -22,6 +22,7 @@ from twinledger.mirror.following.progress import (
     PastReport,
     Phase,
     Progress,
+    TablesReport,
     TriggerReport,
     WebhookReport,
 )
@@ -69,6 +70,7 @@ EVERYTHING = Progress(
     past=PastReport(30, 12, True),
     growth=GROWTH,
     lake=LakeReport(37),
+    tables=TablesReport(36),
 )
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503", 4),), None, 5, "full")
