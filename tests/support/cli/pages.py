@@ -56,7 +56,7 @@ BLOCK_S: Final = 900.0
 COMMANDS: Final = "sh"
 PROGRAM: Final = "python"
 OUTPUT: Final = ""
-SKIPPED: Final = frozenset({"text", "toml", "ini", "json"})
+SKIPPED: Final = frozenset({"text", "toml", "ini", "json", "properties", "sql"})
 
 _PART: Final = re.compile(
     r"^(?:<!-- varies: (?P<varies>[^\n]*) -->\n)?```(?P<language>[^\n]*)\n(?P<text>.*?)^```$"

@@ -51,7 +51,7 @@ def test_only_the_commands_of_servers_fail_to_load_without_the_modules_of_unix()
     of_nodes = "setup", "init", "check", "run", "rotate-key", "backup", "restore", "audit", "drill"
     assert set(refused) == {
         *("devnet", "demo", "prediction", "publish", "rule try", "alarm list", "mirror compact"),
-        *("mirror seal", "mirror retire"),
+        *("mirror seal", "mirror retire", "mirror adopt-lake", "mirror drop-lake"),
         *(f"node {each}" for each in of_nodes),
         *(f"mirror {each}" for each in ("run", "status", "check", "login", "token", "webhook")),
     }

@@ -36,7 +36,11 @@ def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None
         *(package / "portal").rglob("*.py"),
         package / "cli" / "publishing" / "labels.py",
     ]
-    libraries = set[str]().union(*map(imported_by, files)) - sys.stdlib_module_names
+    of_lake = {Requirement(each).name for each in EXTRAS["lake"]}
+    libraries = set[str]().union(
+        *(imported_by(it) - (of_lake if "iceberg" in it.parts else set()) for it in files)
+    )
+    libraries -= sys.stdlib_module_names
     libraries.remove("duckdb")  # only for private series, and not in mirror-core
     assert libraries - OF_BASE_AND_CLIENT - {"click"} == {name.replace("-", "_") for name in MIRROR}
 

@@ -297,6 +297,7 @@ TROUBLES = {
     "PoolFull": {"twinledger_node_pool_transactions": "95x40"},
     "ClockWrong": {"twinledger_node_clock_ahead_seconds": "-5+0x40"},
     "CertificateExpires": {'twinledger_node_tls_certificate_left_seconds{node="a"}': "86400x40"},
+    "LakeDelayed": {"twinledger_mirror_iceberg_problem": "1x40"},
     "KafkaProblem": {'twinledger_kafka_problems{code="MESSAGES_LOST"}': "1x40"},
     "BackupOld": {"twinledger_node_backup_timestamp_seconds": "-200000+0x40"},
     "ProposalExpires": {"twinledger_node_proposal_expiry_timestamp_seconds": "90000x40"},
