@@ -1,14 +1,14 @@
 """The messages that are being recorded, and which of their rows are settled. It does no I/O."""
 
-import zlib
+import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from twinledger.client.internal.writing import Privacy
-from twinledger.connectors.kafka.letters import Letter, Note, Reason
-from twinledger.connectors.kafka.messages import Fault, Item, Mapper, Message, label_of
+from twinledger.connectors.kafka.letters import REASONS_MAX, Letter, Note, Reason, Span
+from twinledger.connectors.kafka.messages import Fault, Item, Mapper, Message, Route, label_of
 from twinledger.connectors.kafka.positions import ALL, UNKNOWN, Partition, Position, Positions
 from twinledger.connectors.readings import Row
 from twinledger.ledger.errors import Code, LedgerError
@@ -18,7 +18,6 @@ _WEIGHT_PER_MOVE: Final = 1000
 their masks then take less than a quarter of one."""
 _BYTES_MAX: Final = 32 << 20
 _SERIES_NOTED_MAX: Final = 500
-_REASONS_MAX: Final = 8
 _UNCERTAIN: Final = LedgerError(
     Code.READING_UNCERTAIN,
     message="The mappings were changed while this message was recorded in part.",
@@ -47,7 +46,8 @@ class _Entry(NamedTuple):
 
 def anchor_of(message: Message) -> tuple[int, int, int]:
     """Returns enough to tell a message from another at its offset, and nothing of its content."""
-    return message.offset, zlib.crc32(str(message.time_ms).encode()) & 0xFFFF, message.leader_epoch
+    digest = hashlib.blake2b(f"{message.salt} {message.time_ms}".encode(), digest_size=3).digest()
+    return message.offset, int.from_bytes(digest), message.leader_epoch
 
 
 class Batch:
@@ -56,6 +56,7 @@ class Batch:
     Attributes:
         rows: The rows to send, by the readers that their mappings name.
         faults: For each topic, the reasons of readings that cannot be sent.
+        faulty: The series of those readings, where their mappings name no readers.
         counts: The number of messages by outcome; final once `letters` has been called.
     """
 
@@ -63,6 +64,7 @@ class Batch:
         self.positions, self._mapper, self._moves_max = positions, mapper, positions.moves_max
         self.rows = defaultdict[Privacy | None, list[Row]](list)
         self.faults = list[tuple[str, LedgerError]]()
+        self.faulty = set[tuple[str, str]]()
         self.counts = Counter[str]()
         self._stretches: dict[tuple[str, int], _Stretch] = {}
         self._entries: list[_Entry] = []
@@ -104,7 +106,9 @@ class Batch:
             stretch.end += 1
         else:
             stretch = self.reach(record[:2], offset + 1)
-        stretch.last, mask = record, stretch.start.mask_at(offset)
+        if record.time_ms or not letter:  # a replacement is not in the log at this offset
+            stretch.last = record
+        mask = stretch.start.mask_at(offset)
         earlier, message = letter or (None, record)
         items = [] if mask == ALL else self._mapper.items(message, first_id)
         self._weigh(message, len(items))
@@ -121,17 +125,21 @@ class Batch:
                 continue
             if mask == UNKNOWN or isinstance(row, Fault):
                 error = row.error if isinstance(row, Fault) and mask != UNKNOWN else _UNCERTAIN
-                self._errors[first_id + index] = error
-                self.faults.append((message.topic, error))
+                self._note_fault(first_id + index, route, row, error)
             elif not earlier:
                 self.rows[route.privacy].append(row)
             elif (label := label_of(route, row, number)) in earlier.settled:
                 continue
             elif label.partition(".")[0] in doubtful:
-                self._errors[first_id + index] = _UNCERTAIN
-                self.faults.append((message.topic, _UNCERTAIN))
+                self._note_fault(first_id + index, route, row, _UNCERTAIN)
             else:
                 self.rows[route.privacy].append(row)
+
+    def _note_fault(self, row_id: int, route: Route, row: Row | Fault, error: LedgerError) -> None:
+        self._errors[row_id] = error
+        self.faults.append((route.mapping.topic, error))
+        if route.mapping.series and not route.privacy and (series := _series_of(row)):
+            self.faulty.add(series)
 
     def keep(self, record: Message, letter: Letter) -> None:
         """Takes the record of a letter that is set aside again without an attempt."""
@@ -189,8 +197,11 @@ class Batch:
         message, reasons = entry.message, dict[Reason, None]()
         settled = {*entry.earlier.settled} if entry.earlier else set()
         times = defaultdict[tuple[str, str] | None, list[int]](list)
+        keep_days = defaultdict[tuple[str, str] | None, int](int)
         for row_id, (route, row, number) in enumerate(entry.items, entry.first_id):
-            series = row.series if isinstance(row, Fault) else row[1:3]
+            series = _series_of(row)
+            if route.privacy and route.privacy.keep_days:
+                keep_days[series] = route.privacy.keep_days
             times[series].append(message.time_ms * 1000 if isinstance(row, Fault) else row.time_us)
             if error := self._errors.get(row_id):
                 reasons[_reason(error, series)] = None
@@ -199,19 +210,23 @@ class Batch:
         private = {each.name for each in self._mapper.routes[message.topic] if each.privacy}
         if earlier := entry.earlier:  # wrong mappings must cost neither its copy nor its protection
             private |= earlier.private
-            for twin_id, name, *ends_us in earlier.spans:
-                times[twin_id, name] += ends_us
+            for span in earlier.spans:
+                times[span[:2]] += span.first_us, span.last_us
+                keep_days.setdefault(span[:2], span.keep_days)
+            if earlier.has_all_spans:
                 times.pop(None, None)
-        spans = [(*series, min(own), max(own)) for series, own in times.items() if series]
+        spans = [Span(*it, min(own), max(own), keep_days[it]) for it, own in times.items() if it]
         return Note(
             topic=message.topic,
             topic_id=(entry.earlier or entry.stretch.start).topic_id,
             partition=message.partition,
             offset=message.offset,
             time_ms=message.time_ms,
-            reasons=sorted(reasons, key=lambda it: it.code != _UNCERTAIN.code)[:_REASONS_MAX],
+            reasons=sorted(reasons, key=lambda it: it.code != _UNCERTAIN.code)[:REASONS_MAX],
             settled=settled,
-            spans=[] if None in times or len(spans) > _SERIES_NOTED_MAX else spans,
+            spans=spans[:_SERIES_NOTED_MAX],
+            has_all_spans=None not in times and len(spans) <= _SERIES_NOTED_MAX,
+            has_copy=not earlier or earlier.has_copy,
             private=private,
         )
 
@@ -222,6 +237,10 @@ def _remapped(note: Note, items: list[Item]) -> set[str]:
         return set()
     labels = {label_of(route, row, number) for route, row, number in items if isinstance(row, Row)}
     return {each.partition(".")[0] for each in note.settled - labels}
+
+
+def _series_of(row: Row | Fault) -> tuple[str, str] | None:
+    return row.series if isinstance(row, Fault) else row[1:3]
 
 
 def _reason(error: LedgerError, series: tuple[str, str] | None) -> Reason:

@@ -5,6 +5,7 @@ rebalance, and no rebalance or committed offset moves a reader.
 """
 
 import asyncio
+import hashlib
 import threading
 import zlib
 from collections import deque
@@ -46,7 +47,7 @@ _REFUSALS: Final = ("_SSL", "AUTHENTICATION", "AUTHORIZATION", "SASL")
 
 
 class Topic(NamedTuple):
-    """A topic as the cluster has it now."""
+    """A topic as the cluster has it now. Its public `id` is a digest of Kafka's."""
 
     id: str
     partitions: int
@@ -105,6 +106,8 @@ class Cluster:
         errors = self._errors = deque[KafkaError](maxlen=16)
         self._admin = self._client(AdminClient, {"error_cb": errors.append})
         self._producer: Any = None
+        self.salts: dict[str, str] = {}
+        """Kafka's random id of each topic that `topics` has returned."""
 
     def _client(self, kind: Callable[[dict[str, Any]], Any], options: dict[str, Any]) -> Any:
         try:
@@ -147,7 +150,9 @@ class Cluster:
         futures = self._admin.describe_topics(wanted, request_timeout=_TIMEOUT_SECONDS)
         for name, future in futures.items():
             if answer := await self._answer(future, name, KafkaError.UNKNOWN_TOPIC_OR_PART):
-                topics[name] = Topic(str(answer.topic_id), len(answer.partitions))
+                salt = self.salts[name] = str(answer.topic_id)
+                digest = hashlib.blake2b(salt.encode(), digest_size=10).hexdigest()
+                topics[name] = Topic(digest, len(answer.partitions))
         return topics
 
     async def logs(self, partitions: Collection[Partition]) -> dict[Partition, range]:
@@ -219,7 +224,7 @@ class Cluster:
             self._producer = self._client(Producer, options | {"queue.buffering.max.messages": 0})
         results, count, topic = list[KafkaError | None](), 0, ""
         try:
-            for topic, partition, _, _, key, value, headers, _ in messages:
+            for topic, partition, _, _, key, value, headers, *_ in messages:
                 self._producer.produce(
                     topic,
                     value,
@@ -261,7 +266,7 @@ class Reader:
             }
         )
         self._consumer.assign([TopicPartition(*it, offset) for it, offset in offsets.items()])
-        self._taken = deque[Any]()
+        self._taken, self._salts = deque[Any](), cluster.salts
 
     def take(self) -> Message | End | None:
         """Returns what has arrived next, or raises `Outdated` if the log lacks the next offset."""
@@ -272,7 +277,7 @@ class Reader:
         it = self._taken.popleft()
         if (error := it.error()) is None:
             return Message(
-                it.topic(),
+                topic := it.topic(),
                 it.partition(),
                 it.offset(),
                 it.timestamp()[1],
@@ -280,6 +285,7 @@ class Reader:
                 it.value(),
                 _headers(it),
                 it.leader_epoch() or 0,
+                self._salts.get(topic, ""),
             )
         if error.name() == "_PARTITION_EOF":
             return End(it.topic(), it.partition(), it.offset())

@@ -57,6 +57,8 @@ class Delivery(RowCourier):
         self._options, self._letters, self._counts = options, letters, counts
         self._private = set[Series]()
         """Series that the ledger has as private. None becomes public again."""
+        self._has_met_private = False
+        """Whether a mapping without readers has named such a series."""
         self._courier = cache(
             lambda it: PrivateCourier(self._writer, it._replace(copies=options.copies), None)
         )
@@ -81,24 +83,28 @@ class Delivery(RowCourier):
                 public, _, groups = await self._take_turn(self._ledger, public, is_backlog=True)
                 sent = {row.id for group in groups for row in group.rows}
                 public = [row for row in public if row.id not in sent]
-            await self._finish(may_be_private=may_be_private)
+            await self._finish()
 
-    async def _finish(self, *, may_be_private: bool) -> None:
+    async def _finish(self) -> None:
         positions, moves = self._batch.positions, self._batch.final_positions()
         for partition, letters in self._batch.letters().items():
-            bundle = await self._letters.store(letters, positions, partition, may_be_private)
-            moves[partition] = replace(moves[partition], letters=bundle)
+            bundle = await self._letters.store(letters, positions, partition, self._has_met_private)
+            topic = self._letters.partition.topic
+            moves[partition] = replace(moves[partition], letters=bundle, letters_topic=topic)
         await positions.move({it: new for it, new in moves.items() if new != positions.of[it]})
 
     async def _public_rows(self) -> list[Row]:
         """Returns the rows without readers, except those whose series is private all the same."""
         by_readers = self._batch.rows
-        if not (rows := by_readers.pop(None, [])):
-            return rows
+        rows = by_readers.pop(None, [])
         if len(self._private) > SUBJECTS_MAX:
             self._private.clear()
-        if unknown := {row[1:3] for row in rows if row.kind == Kind.SAMPLE} - self._private:
+        named = {row[1:3] for row in rows if row.kind == Kind.SAMPLE} | self._batch.faulty
+        if unknown := named - self._private:
             self._private |= await private_among(self._writer.session, unknown, None)
+            self._has_met_private |= bool(self._private)
+        if not rows:
+            return rows
         private = dict.fromkeys(self._private, STAYS_PRIVATE)
         private |= {row[1:3]: it for it, own in by_readers.items() if it for row in own}
         for row in rows:

@@ -1,6 +1,8 @@
 """Destroys the copies of rejected messages that have a reading which is erased or has expired.
 
 A letter without the copy takes the key of each, and Kafka's compaction then removes the first.
+A retry takes the other readings of such a message from the original.
+
 A letter that a retry has passed gets a tombstone: its readings may have gone to other series than
 its note names, and their erasure would miss it.
 """
@@ -11,11 +13,13 @@ from contextlib import aclosing
 from twinledger.client import Ledger
 from twinledger.client.internal.writing import KnownTerms, by_twin, has_private_series, writer_of
 from twinledger.connectors.kafka.clients import Cluster, messages_in
-from twinledger.connectors.kafka.letters import Letters, Note
+from twinledger.connectors.kafka.letters import REASONS_MAX, Letters, Note
 from twinledger.connectors.kafka.messages import Message
 from twinledger.connectors.kafka.positions import Positions
 from twinledger.connectors.private_rows import gone_periods
 from twinledger.connectors.private_table import Series
+from twinledger.ledger.limits import DAY_US
+from twinledger.twins.private.collections import first_kept_day
 
 
 class Eraser:
@@ -25,8 +29,8 @@ class Eraser:
         self._cluster, self._letters = cluster, Letters(cluster)
         self._session = writer_of(ledger).session
         self._terms = KnownTerms(self._session, None)
-        self._latest: dict[Series, int] = {}
-        """The offset of each series' latest copy."""
+        self._latest: dict[Series, tuple[int, int]] = {}
+        """The offset and the `keep_days` of each series' latest copy."""
         self._gone: dict[Series, list[range]] = {}
         self._end = self._retried = 0
         self._replaced_ms: tuple[int, int] | None = None
@@ -38,11 +42,11 @@ class Eraser:
             return 0
         log = await self._letters.log()
         new = range(self._end, log.stop) if log.start <= self._end <= log.stop else log
-        self._latest = {series: at for series, at in self._latest.items() if at in log}
+        self._latest = {series: at for series, at in self._latest.items() if at[0] in log}
         async with aclosing(self._letters.read(new)) as letters:
             async for record, (note, _) in letters:
                 if note.has_copy:
-                    self._latest.update((span[:2], record.offset) for span in note.spans)
+                    self._latest |= {it[:2]: (record.offset, it.keep_days) for it in note.spans}
                 if note.erased:
                     self._note_replacement(record.time_ms)
         await self._drop_retried(positions, log)
@@ -50,6 +54,10 @@ class Eraser:
         if self._latest:
             await self._terms.refresh(by_twin(self._latest))
         gone = gone_periods(self._terms, self._latest)
+        for (twin_id, name), (_, keep_days) in self._latest.items():
+            if keep_days and not self._terms.twins[twin_id].series[name].bindings:
+                kept_us = first_kept_day(keep_days, self._terms.time_us) * DAY_US
+                gone.setdefault((twin_id, name), [range(kept_us)])
         is_known = all(self._gone.get(series) == each for series, each in gone.items())
         count = await self._replace(new if is_known else log, gone) if gone else 0
         self._gone, self._end = gone, log.stop
@@ -99,8 +107,7 @@ class Eraser:
                 if note.erased:
                     replacements.pop(record.key, None)
                 elif note.has_copy and _is_gone(note, gone):
-                    note.erased, note.has_copy = True, False
-                    note.spans, note.reasons, note.settled, note.time_ms = [], [], set(), 0
+                    _strip(note, record.offset, gone)
                     replacements[record.key] = self._letters.record_of(record.key, note, message)
         if replacements:
             await self._cluster.write(replacements.values())
@@ -110,6 +117,22 @@ class Eraser:
 def _is_gone(note: Note, gone: dict[Series, list[range]]) -> bool:
     return any(
         first_us < period.stop and period.start <= last_us
-        for twin_id, name, first_us, last_us in note.spans
+        for twin_id, name, first_us, last_us, _ in note.spans
         for period in gone.get((twin_id, name), ())
     )
+
+
+def _strip(note: Note, offset: int, gone: dict[Series, list[range]]) -> None:
+    """Leaves in a note only what a retry of its other readings needs."""
+    wholly = {
+        span[:2]
+        for span in note.spans
+        if any(span.first_us in it and span.last_us in it for it in gone.get(span[:2], ()))
+    }
+    may_have_more = len(note.reasons) == REASONS_MAX and len(wholly) < len(note.spans)
+    note.erased, note.has_copy, note.spans = True, False, []
+    note.reasons = [each for each in note.reasons if each[:2] not in wholly]
+    if note.reasons or may_have_more:
+        note.stands_for = offset
+    else:
+        note.settled, note.time_ms = set(), 0

@@ -8,7 +8,7 @@ A retry reads this topic like any other, with a position on the ledger.
 """
 
 import secrets
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Final, NamedTuple
 
@@ -19,6 +19,7 @@ from twinledger.connectors.kafka.messages import Message
 from twinledger.connectors.kafka.positions import ALL, Partition, Position, Positions
 from twinledger.ledger.errors import Code, LedgerError
 
+REASONS_MAX: Final = 8
 _NOTE: Final = "twinledger-note"
 _KEY: Final = "twinledger-key"
 _LETTER_BYTES_MAX: Final = 900_000
@@ -38,15 +39,27 @@ class Reason(NamedTuple):
     reason: str
 
 
+class Span(NamedTuple):
+    """A message's readings of one series, and the days for which their mapping keeps them, or 0."""
+
+    twin: str
+    name: str
+    first_us: int
+    last_us: int
+    keep_days: int
+
+
 class Note(BaseModel):
     """Where a message came from, and what is left to do. It has no value of the message.
 
     Attributes:
         settled: The labels of its readings that a retry leaves out.
-        spans: The twin, name, first and last time of each of its series; none if any is unknown.
+        spans: The series whose erasure destroys the copy.
+        has_all_spans: Whether the message has no readings but those.
         private: The templates of its topic's series that had readers.
         has_copy: Whether the letter has the message. Otherwise a retry reads the original.
         erased: Whether this replaces an earlier letter, to destroy its copy.
+        stands_for: The offset of that letter, if it had other readings to retry; else -1.
         owner: The name of the positions, since others may share the topic.
         bundle: Its bundle.
         previous: The bundle before that.
@@ -60,10 +73,12 @@ class Note(BaseModel):
     time_ms: int
     reasons: list[Reason]
     settled: set[str]
-    spans: list[tuple[str, str, int, int]]
+    spans: list[Span]
+    has_all_spans: bool
     private: set[str]
     has_copy: bool = True
     erased: bool = False
+    stands_for: int = -1
     owner: str = ""
     bundle: str = ""
     previous: str = ""
@@ -126,14 +141,15 @@ class Letters:
         source: Partition,
         may_be_private: bool,
     ) -> str:
-        """Writes a bundle and returns its name. It copies nothing that an erasure would miss."""
+        """Writes a bundle and returns its name. It makes no copy that an erasure would miss."""
         may_be_private |= any(each.note.private for each in letters)
+        may_be_private &= not self._cluster.settings.rejected.copy_all
         can_erase = may_be_private and await self.compaction_ms() > 0
         bundle, records = secrets.token_hex(8), []
         for number, (note, message) in enumerate(letters):
             note.bundle, note.previous = bundle, positions.of[source].letters
             note.owner, note.token = positions.name, positions.tokens[source]
-            note.has_copy &= not may_be_private or (can_erase and bool(note.spans))
+            note.has_copy &= not may_be_private or (can_erase and note.has_all_spans)
             records.append(self.record_of(f"{bundle}-{number}".encode(), note, message))
         await self._cluster.write(records)
         return bundle
@@ -144,7 +160,7 @@ class Letters:
         size = sum(_HEADER_BYTES + len(name.encode()) + len(it or b"") for name, it in headers)
         if note.has_copy and size + len(message.value or b"") <= _LETTER_BYTES_MAX:
             return Message(*self.partition, 0, 0, key, message.value, headers)
-        text = note.model_copy(update={"has_copy": False}).model_dump_json().encode()
+        text = note.model_copy(update={"has_copy": False, "spans": []}).model_dump_json().encode()
         return Message(*self.partition, 0, 0, key, b"", [(_KEY, None), (_NOTE, text)])
 
     async def read(self, offsets: range) -> AsyncGenerator[tuple[Message, Letter], None]:
@@ -168,21 +184,43 @@ class Letters:
 
         No others before `end` will ever count, if that was read before the positions.
         """
-        offsets, previous, erased = range(start.offset, end), dict[str, str](), set[bytes | None]()
+        offsets, previous = range(start.offset, end), dict[str, str]()
+        replacements = dict[bytes | None, Letter | None]()
         async with aclosing(self.read(range(start.offset, (await self.log()).stop))) as letters:
-            async for record, (note, _) in letters:
-                previous[note.bundle] = note.previous
-                if note.erased:
-                    erased.add(record.key)
+            async for record, letter in letters:
+                previous[letter.note.bundle] = letter.note.previous
+                if letter.note.erased:
+                    replacements[record.key] = letter if letter.note.stands_for in offsets else None
         counting, tokens = set[str](), {*positions.tokens.values()}
         for position in positions.of.values():
             bundle = position.letters
             while bundle in previous:
                 counting.add(bundle)
                 bundle = previous.pop(bundle)
+        async with aclosing(self._replaced(offsets, replacements)) as letters:
+            async for record, letter in letters:
+                counts = letter.note.bundle in counting
+                if start.mask_at(record.offset) != ALL and (counts or letter.note.token in tokens):
+                    yield record, letter, counts
+
+    async def _replaced(
+        self, offsets: range, replacements: Mapping[bytes | None, Letter | None]
+    ) -> AsyncGenerator[tuple[Message, Letter], None]:
+        """Yields a replacement at the offset that it stands for, so no retry takes both."""
+        pending = sorted(filter(None, replacements.values()), key=lambda it: -it.note.stands_for)
+
+        def before(end: int) -> Iterator[tuple[Message, Letter]]:
+            while pending and pending[-1].note.stands_for < end:
+                letter = pending.pop()
+                record = Message(*self.partition, letter.note.stands_for, 0, None, b"", [])
+                letter.note.erased, letter.note.stands_for = False, -1
+                yield record, letter
+
         async with aclosing(self.read(offsets)) as letters:
             async for record, letter in letters:
-                if record.key in erased or start.mask_at(record.offset) == ALL:
-                    continue
-                if letter.note.bundle in counting or letter.note.token in tokens:
-                    yield record, letter, letter.note.bundle in counting
+                for each in before(record.offset):
+                    yield each
+                if record.key not in replacements:
+                    yield record, letter
+        for each in before(offsets.stop):
+            yield each

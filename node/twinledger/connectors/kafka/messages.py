@@ -45,7 +45,7 @@ _QUOTING: Final = (
 
 
 class Message(NamedTuple):
-    """A record of Kafka. A tombstone has no value."""
+    """A record of Kafka. A tombstone has no value. Only readers of its topic know the `salt`."""
 
     topic: str
     partition: int
@@ -55,6 +55,7 @@ class Message(NamedTuple):
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
     leader_epoch: int = 0
+    salt: str = ""
 
 
 class Route:
@@ -150,7 +151,7 @@ class Mapper:
 
     def _flat_items(self, message: Message, first_id: int) -> list[Item] | None:
         """Does what `_any_items` does, faster, for a sound object of numbers; else returns None."""
-        topic, _, _, time_ms, key, payload, _, _ = message
+        topic, _, _, time_ms, key, payload = message[:6]
         if not ((routes := self._flat.get(topic)) and payload and len(payload) <= _FLAT_BYTES_MAX):
             return None
         items: list[Item] = []

@@ -52,7 +52,10 @@ async def survey(
 ) -> Survey:
     """Finds out where each partition goes on. It changes nothing."""
     settings, cluster_id = cluster.settings, await cluster.id()
-    topics = await cluster.topics([*settings.topics, *(each.topic for each in partitions)])
+    named = {*settings.topics, *(each.topic for each in partitions)}
+    former = {position.letters_topic for it, position in positions.of.items() if it.topic in named}
+    former -= {"", settings.rejected_topic}
+    topics = await cluster.topics(named | former)
     existing = [
         it for it in partitions if it.topic in topics and it.number < topics[it.topic].partitions
     ]
@@ -74,6 +77,8 @@ async def survey(
             start = first
         if isinstance(start, str):
             result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, start)
+        elif start.letters_topic in former & topics.keys():
+            result.stopped[partition] = _left_behind(start.letters_topic)
         else:
             result.starts[partition] = start
     await _check_anchors(cluster, result)
@@ -112,15 +117,20 @@ async def move(cluster: Cluster, ledger: Ledger, partition: Partition, offset: i
     positions = await Positions.read(ledger, cluster.settings.ledger.positions)
     await register(cluster, ledger, positions)
     old = positions.of.get(partition, new)
-    await positions.move(
-        {partition: replace(new, letters=old.letters, gaps=old.gaps, last_gap=old.last_gap)}
-    )
+    moved = replace(old, cluster=new.cluster, topic_id=new.topic_id, steps=new.steps, anchor=())
+    await positions.move({partition: moved})
 
 
 async def partitions_of(cluster: Cluster, topics: Collection[str]) -> list[Partition]:
     """Returns the partitions of those topics that exist."""
     existing = await cluster.topics(topics)
     return [Partition(name, it) for name in existing for it in range(existing[name].partitions)]
+
+
+def _left_behind(topic: str) -> LedgerError:
+    detail = f"its rejected messages are in {topic}, where no retry or erasure would reach them"
+    step = "Set rejected.topic to that again. To change it, retry its messages and delete it first."
+    return LedgerError(Code.POSITION_UNUSABLE, detail, next_step=step)
 
 
 def _continued(position: Position, first: Position, log: range) -> Position | str:

@@ -54,8 +54,10 @@ class Position:
         steps: Ascending offsets, each with the mask of the messages from there on. The mask before
             the first is ALL, and the last is 0. Between two batches there is only one.
         mappings: The digest of the mappings by which the masks count readings.
-        anchor: The last message read, if any: its offset, a checksum of its time, its leader epoch.
+        group: The consumer group that last took the partition.
+        anchor: The last message read, if any: its offset, a salted digest of its time, its epoch.
         letters: The latest bundle of this partition's messages that were set aside.
+        letters_topic: The topic of that bundle.
         gaps: How often messages were deleted before they were settled.
         last_gap: A sentence about the latest time.
     """
@@ -68,6 +70,8 @@ class Position:
     letters: str = ""
     gaps: int = 0
     last_gap: str = ""
+    group: str = ""
+    letters_topic: str = ""
 
     @property
     def offset(self) -> int:

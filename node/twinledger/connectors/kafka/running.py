@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import aclosing, nullcontext
+from dataclasses import replace
 from functools import cache
 from typing import Final, NoReturn
 
@@ -55,6 +56,10 @@ _DISPUTED: Final = LedgerError(
     Code.READINGS_DELAYED,
     message="It waits, because another connector of the group has other mappings for this topic.",
     next_step="Only one of them gets each message, so give all the same [[readings]].",
+)
+_ONE_FILE: Final = (
+    "Keep all mappings of a topic in one file. To change them and cluster.group, start once with"
+    " only one of the changes."
 )
 _REMAPPED: Final = (
     "%s was recorded with other mappings until now. Each message is read only once, so keep all"
@@ -223,7 +228,8 @@ class _Connection:
                     str(partition), LedgerError(Code.MESSAGES_LOST, start.last_gap)
                 )
         await result.commit(positions)
-        await self._stop_disputed(result)
+        await self._claim(result)
+        await result.commit(positions)
         for partition in result.starts:
             self._problems.resolve(str(partition), Code.POSITION_UNUSABLE)
         self._stopped, self._followed = result.stopped, result.starts.keys()
@@ -231,9 +237,17 @@ class _Connection:
         self._connector.note_share(self._share)
         return {partition: start.offset for partition, start in result.starts.items()}
 
-    async def _stop_disputed(self, result: Survey) -> None:
-        """New mappings wait for the old connectors to end, or each would miss some messages."""
-        digests, starts = self._connector.mapper.digests, result.starts
+    async def _claim(self, result: Survey) -> None:
+        """New mappings wait for the old connectors to end, or each would miss some messages.
+
+        It cannot see the connectors of another group, so it takes over from those only unchanged.
+        """
+        digests, starts, group = self._connector.mapper.digests, result.starts, self._settings.group
+        for partition, start in [*starts.items()]:
+            if start.group not in ("", group) and start.mappings != digests[partition.topic]:
+                detail = f"the group {starts.pop(partition).group} records it with other mappings"
+                error = LedgerError(Code.POSITION_UNUSABLE, detail, next_step=_ONE_FILE)
+                result.stopped[partition] = error
         changed = {it for it, start in starts.items() if start.mappings != digests[it.topic]}
         disputed = await self._member.disputed(changed)
         for partition in self._disputed - disputed:
@@ -243,6 +257,8 @@ class _Connection:
         for partition in disputed:
             result.stopped[partition] = _DISPUTED
             del starts[partition]
+        for partition, start in starts.items():
+            starts[partition] = replace(start.under(digests[partition.topic]), group=group)
         self._disputed = disputed
 
     async def _follow(self, offsets: dict[Partition, int]) -> None:
@@ -322,7 +338,7 @@ class _Connection:
     async def _review_letters(self) -> None:
         subject = f"topic {self._letters.partition.topic}"
         if count := await self._eraser.sweep(self._positions):
-            error = LedgerError(Code.SERIES_ERASED, "rejected messages were destroyed with it")
+            error = LedgerError(Code.SERIES_ERASED, "copies of rejected messages were destroyed")
             self._problems.report(subject, error, count)
         position = self._positions.of.get(self._letters.partition)
         if position and position.offset < (await self._letters.log()).start:

@@ -90,6 +90,7 @@ class RejectedSection(Section):
 
     topic: Topic | None = None
     max_mib: int = Field(default=256, ge=8, le=4096)
+    copy_all: bool = False
 
 
 class TopicMapping(PayloadMapping):

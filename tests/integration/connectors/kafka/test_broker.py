@@ -13,7 +13,7 @@ from tests.support.cli.commands import invoke
 from tests.support.connectors.kafka import GATEWAY, PRIVATE
 from twinledger.client import Effect, Permission
 from twinledger.connectors.kafka import letters
-from twinledger.connectors.kafka.positions import Outdated, Positions
+from twinledger.connectors.kafka.positions import Outdated, Positions, decoded
 from twinledger.devnet.creation import free_ports
 
 pytestmark = pytest.mark.full
@@ -333,3 +333,84 @@ def test_a_topic_that_is_too_small_for_rejected_messages_is_refused(plant, admin
     done(admin.create_topics([NewTopic(topic, 1, config={"max.message.bytes": "100000"})]))
     plant.until(lambda: topic in admin.list_topics().topics)
     assert "max.message.bytes" in invoke("connect", "kafka", plant.file, "--check").output
+
+
+def test_another_group_with_other_mappings_takes_no_message_away(plant):
+    with plant.running() as first:
+        plant.until(lambda: first.share)
+    plant.send({"pulse": 1, "heat": 2})
+    plant.configure('group = "second"', heat="")
+    with plant.running():
+        plant.until_reported("records it with other mappings")
+    plant.configure(pulse="", heat="")
+    plant.drain()
+    assert (plant.values(), plant.values("heat")) == ([1], [2])
+
+
+def test_a_topic_with_rejected_messages_is_not_left_behind(plant, admin, monkeypatch):
+    plant.pulses(0, key="unknown")
+    plant.drain()
+    plant.pulses(1)
+    monkeypatch.setenv("TWINLEDGER_KAFKA_REJECTED__TOPIC", f"{plant.positions}.other")
+    with plant.running():
+        plant.until_reported("no retry or erasure would reach them")
+    done(admin.delete_topics([former := f"{plant.positions}.rejected"]))
+    plant.until(lambda: former not in admin.list_topics(timeout=60).topics)
+    plant.drain()
+    assert plant.values() == [1]
+
+
+def test_the_other_readings_of_an_erased_copy_are_retried_once(plant, kafka, monkeypatch):
+    monkeypatch.setattr(letters, "_COMPACTION_MS", 100)
+    topic = f"{plant.positions}.rejected"
+    plant.configure(pulse=PRIVATE, steps="", mood="numeric = true")
+    plant.send({"pulse": "confidential", "steps": 7, "mood": "calm"})
+    plant.pulses("stranger", key="unknown")
+    plant.drain()
+    plant.client.content.erase(plant.twin, "pulse")
+    with plant.running():
+        plant.until(
+            lambda: b"confidential" not in (it := stored(kafka, topic)) and b"stranger" in it
+        )
+    assert plant.command("retry")["rejected"] == 2
+    assert b"confidential" not in stored(kafka, topic)
+    plant.configure(pulse=PRIVATE, steps="", mood="")
+    assert [plant.command("retry")["recorded"] for _ in range(2)] == [1, 0]
+    assert (plant.values("steps"), plant.values("mood")) == ([7], ["calm"])
+
+
+def test_a_copy_for_a_missing_twin_expires_as_its_mapping_says(plant):
+    plant.configure(pulse=PRIVATE + '\nkeep = "2d"\nnumeric = true')
+    plant.pulses("old", key="unknown", days_ago=5)
+    plant.pulses("new", key="unknown")
+    plant.drain()
+    with plant.running():
+        plant.until_reported("were destroyed")
+    assert plant.command("status")["rejected"] == 1
+
+
+@pytest.mark.parametrize(("readers", "copy_all"), [("", "false"), (PRIVATE, "true")])
+def test_a_message_without_a_twin_outlasts_its_original(
+    plant, admin, monkeypatch, readers, copy_all
+):
+    monkeypatch.setenv("TWINLEDGER_KAFKA_REJECTED__COPY_ALL", copy_all)
+    plant.configure(pulse=readers)
+    plant.file.write_text(plant.file.read_text().replace("{key}", "{field.id}"))
+    plant.pulses(1)
+    plant.drain()
+    done(admin.delete_records([TopicPartition(plant.topic, 0, 1)]))
+    plant.configure(pulse=readers)
+    plant.command("retry")
+    assert plant.values() == [1]
+
+
+def test_equal_timestamps_cannot_be_recognised_in_the_positions(plant, kafka):
+    for _ in range(2):
+        plant.topic += "-next"
+        kafka.make_topic(plant.topic)
+        plant.configure(pulse="")
+        plant.now_ms -= 1
+        plant.pulses(0)
+        plant.drain()
+    values = plant.client.twins.get(plant.positions).reported.values()
+    assert len({decoded(it)[1].anchor for it in values if "anchor" in it}) == 2
