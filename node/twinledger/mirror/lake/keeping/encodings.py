@@ -39,6 +39,6 @@ def _options(table: pa.Table, encodings: dict[str, str | None]) -> dict[str, Any
         "compression": "zstd",
         "use_dictionary": [name for name in table.column_names if not encodings.get(name)],
         "column_encoding": {name: each for name, each in encodings.items() if each},
-        "max_rows_per_page": 4 * _TRIAL_ROWS,
+        "max_rows_per_page": _TRIAL_ROWS,  # DuckDB unpacks only the pages of a wanted series
         "store_schema": False,
     }
