@@ -8,7 +8,15 @@ from typing import Final, NamedTuple
 
 from twinledger.client.internal.writing import Privacy
 from twinledger.connectors.kafka.letters import REASONS_MAX, Letter, Note, Reason, Span
-from twinledger.connectors.kafka.messages import Fault, Item, Mapper, Message, Route, label_of
+from twinledger.connectors.kafka.messages import (
+    Fault,
+    Item,
+    Mapper,
+    Message,
+    Route,
+    label_of,
+    source_of,
+)
 from twinledger.connectors.kafka.positions import ALL, UNKNOWN, Partition, Position, Positions
 from twinledger.connectors.readings import Row
 from twinledger.ledger.errors import Code, LedgerError
@@ -128,7 +136,7 @@ class Batch:
                 self._note_fault(first_id + index, route, row, error)
             elif not earlier:
                 self.rows[route.privacy].append(row)
-            elif (label := label_of(route, row, number)) in earlier.settled:
+            elif {label := label_of(route, row, number), source_of(label)} & earlier.settled:
                 continue
             elif label.partition(".")[0] in doubtful:
                 self._note_fault(first_id + index, route, row, _UNCERTAIN)
@@ -202,7 +210,7 @@ class Batch:
             series = _series_of(row)
             if route.privacy and route.privacy.keep_days:
                 keep_days[series] = route.privacy.keep_days
-            times[series].append(message.time_ms * 1000 if isinstance(row, Fault) else row.time_us)
+            times[series].append(row.time_us or message.time_ms * 1000)
             if error := self._errors.get(row_id):
                 reasons[_reason(error, series)] = None
             elif isinstance(row, Row):
@@ -215,7 +223,7 @@ class Batch:
                 keep_days.setdefault(span[:2], span.keep_days)
             if earlier.has_all_spans:
                 times.pop(None, None)
-        spans = [Span(*it, min(own), max(own), keep_days[it]) for it, own in times.items() if it]
+        spans = [Span(*it, keep_days[it], min(own), max(own)) for it, own in times.items() if it]
         return Note(
             topic=message.topic,
             topic_id=(entry.earlier or entry.stretch.start).topic_id,

@@ -338,11 +338,11 @@ class Member:
         partitions: Its share; None until it has one, and during a rebalance.
     """
 
-    def __init__(self, cluster: Cluster, digests: Mapping[str, str]) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         """Its client id tells the others the digest of each topic's mappings."""
         self._cluster = cluster
         self._marks = {
-            topic: (f"-{zlib.crc32(topic.encode()):08x}.", digests[topic])
+            topic: (f"-{zlib.crc32(topic.encode()):08x}.", cluster.settings.claim(topic))
             for topic in cluster.settings.topics
         }
         timeout_ms = cluster.settings.cluster.session_timeout_seconds * 1000

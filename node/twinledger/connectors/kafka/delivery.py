@@ -57,8 +57,6 @@ class Delivery(RowCourier):
         self._options, self._letters, self._counts = options, letters, counts
         self._private = set[Series]()
         """Series that the ledger has as private. None becomes public again."""
-        self._has_met_private = False
-        """Whether a mapping without readers has named such a series."""
         self._courier = cache(
             lambda it: PrivateCourier(self._writer, it._replace(copies=options.copies), None)
         )
@@ -87,8 +85,10 @@ class Delivery(RowCourier):
 
     async def _finish(self) -> None:
         positions, moves = self._batch.positions, self._batch.final_positions()
+        if met := bool(self._private) or positions.has_met_private:
+            moves = {it: replace(new, has_met_private=True) for it, new in moves.items()}
         for partition, letters in self._batch.letters().items():
-            bundle = await self._letters.store(letters, positions, partition, self._has_met_private)
+            bundle = await self._letters.store(letters, positions, partition, met)
             topic = self._letters.partition.topic
             moves[partition] = replace(moves[partition], letters=bundle, letters_topic=topic)
         await positions.move({it: new for it, new in moves.items() if new != positions.of[it]})
@@ -102,7 +102,6 @@ class Delivery(RowCourier):
         named = {row[1:3] for row in rows if row.kind == Kind.SAMPLE} | self._batch.faulty
         if unknown := named - self._private:
             self._private |= await private_among(self._writer.session, unknown, None)
-            self._has_met_private |= bool(self._private)
         if not rows:
             return rows
         private = dict.fromkeys(self._private, STAYS_PRIVATE)

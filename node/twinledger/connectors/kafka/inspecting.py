@@ -109,7 +109,7 @@ async def check(
         yield "Kafka", f"{', '.join(settings.cluster.brokers)} accepts the connector"
         for topic in settings.topics:
             yield f"topic {topic}", await _outcome(_check_topic(cluster, topic))
-        yield f"topic {settings.rejected_topic}", await _outcome(_check_letters(Letters(cluster)))
+        yield f"topic {settings.rejected_topic}", await _outcome(_check_letters(cluster))
     except LedgerError as error:
         yield "Kafka", error
     try:
@@ -151,11 +151,12 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
     return f"has {plural(len(logs), 'partition')}; {fitting if tried else 'no message to try'}"
 
 
-async def _check_letters(letters: Letters) -> str:
+async def _check_letters(cluster: Cluster) -> str:
+    letters, copy_all = Letters(cluster), cluster.settings.rejected.copy_all
     await letters.create(is_trial=True)
     if not await letters.exists():
         return "will be created for rejected messages"
-    if await letters.compaction_ms():
+    if copy_all or await letters.compaction_ms():
         return "takes rejected messages"
     return "takes rejected messages, but no copy of one that may be private: it is not compacted"
 
@@ -168,7 +169,7 @@ async def _check_positions(settings: Settings, cluster: Cluster | None, ledger: 
         partitions = await partitions_of(cluster, settings.topics)
         result = await survey(cluster, ledger, positions, partitions)
         for partition, error in result.stopped.items():
-            raise LedgerError(error.code, f"{partition}: {error.detail}")
+            raise LedgerError(error.code, f"{partition}: {error.detail}", next_step=error.next_step)
     return f"are kept in {twin_id}"
 
 

@@ -44,16 +44,16 @@ class Span(NamedTuple):
 
     twin: str
     name: str
+    keep_days: int
     first_us: int
     last_us: int
-    keep_days: int
 
 
 class Note(BaseModel):
     """Where a message came from, and what is left to do. It has no value of the message.
 
     Attributes:
-        settled: The labels of its readings that a retry leaves out.
+        settled: The labels of its readings that a retry leaves out; without a target if erased.
         spans: The series whose erasure destroys the copy.
         has_all_spans: Whether the message has no readings but those.
         private: The templates of its topic's series that had readers.
@@ -142,14 +142,14 @@ class Letters:
         may_be_private: bool,
     ) -> str:
         """Writes a bundle and returns its name. It makes no copy that an erasure would miss."""
-        may_be_private |= any(each.note.private for each in letters)
-        may_be_private &= not self._cluster.settings.rejected.copy_all
-        can_erase = may_be_private and await self.compaction_ms() > 0
+        copy_all = self._cluster.settings.rejected.copy_all
+        can_erase = await self.compaction_ms() > 0
         bundle, records = secrets.token_hex(8), []
         for number, (note, message) in enumerate(letters):
             note.bundle, note.previous = bundle, positions.of[source].letters
             note.owner, note.token = positions.name, positions.tokens[source]
-            note.has_copy &= not may_be_private or (can_erase and note.has_all_spans)
+            if (may_be_private or note.private) and not copy_all:
+                note.has_copy &= can_erase and note.has_all_spans
             records.append(self.record_of(f"{bundle}-{number}".encode(), note, message))
         await self._cluster.write(records)
         return bundle

@@ -4,6 +4,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -104,10 +105,11 @@ class Route:
 
 
 class Fault(NamedTuple):
-    """A reading that cannot be read, with its series if that is known."""
+    """A reading that cannot be read, with its series and its own time if those are known."""
 
     error: LedgerError
     series: Series | None = None
+    time_us: int = 0
 
 
 Item: TypeAlias = tuple[Route, Row | Fault, int]
@@ -259,8 +261,22 @@ class Mapper:
 
 def label_of(route: Route, row: Row, number: int) -> str:
     """Names a reading within its message as TARGET.SOURCE, whatever other mappings there are."""
-    parts = row.subject, f"{route.mapping.each_at} {route.value_at} {route.rank} {number}"
-    return ".".join(hashlib.blake2b(it.encode(), digest_size=6).hexdigest() for it in parts)
+    source = f"{route.mapping.each_at} {route.value_at} {route.rank} {number}"
+    return f"{_hashed(row.subject)}.{_hashed(source)}"
+
+
+def target_of(series: Series) -> str:
+    """Returns how the labels of a series' samples begin."""
+    return _hashed(Row("sample", *series, 0, b"", 0).subject)
+
+
+def source_of(label: str) -> str:
+    """Returns a label without its target."""
+    return label.rpartition(".")[2]
+
+
+def _hashed(text: str) -> str:
+    return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
 
 
 def without_value(error: LedgerError) -> LedgerError:
@@ -292,10 +308,13 @@ def _stored_names(series: Series, unit: str) -> Series:
 
 def _fault(error: LedgerError, route: Route, message: Message, content: Any, entry: Any) -> Fault:
     reason = without_value(LedgerError(error.code, error.detail))  # and without its frames
-    try:
-        return Fault(reason, _stored_names(route.series_of(message, content, entry), ""))
-    except LedgerError:
-        return Fault(reason)
+    series, time_us = None, 0
+    with suppress(LedgerError):  # these can be the unreadable parts
+        series = _stored_names(route.series_of(message, content, entry), "")
+        if route.time_at:
+            time_us = time_of(part_at(entry, route.time_at), route.mapping, series, 0, Clocks())
+    is_plausible = 0 < time_us <= message.time_ms * 1000
+    return Fault(reason, series, time_us if is_plausible else 0)
 
 
 def _filled(pieces: list[str], message: Message, content: Any, entry: Any) -> str:

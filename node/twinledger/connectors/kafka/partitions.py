@@ -4,14 +4,20 @@ from collections.abc import Collection
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from twinledger.client import Ledger
 from twinledger.connectors.kafka.batch import anchor_of
-from twinledger.connectors.kafka.clients import Cluster, Reader
+from twinledger.connectors.kafka.clients import Cluster, Reader, Topic
 from twinledger.connectors.kafka.messages import Message
 from twinledger.connectors.kafka.positions import Partition, Position, Positions
+from twinledger.connectors.kafka.settings import Settings
 from twinledger.ledger.errors import Code, LedgerError
+
+_ONE_FILE: Final = (
+    "Keep all mappings of a topic in one file. To change them and cluster.group, start once with"
+    " only one of the changes."
+)
 
 
 class Survey(NamedTuple):
@@ -52,10 +58,9 @@ async def survey(
 ) -> Survey:
     """Finds out where each partition goes on. It changes nothing."""
     settings, cluster_id = cluster.settings, await cluster.id()
-    named = {*settings.topics, *(each.topic for each in partitions)}
-    former = {position.letters_topic for it, position in positions.of.items() if it.topic in named}
-    former -= {"", settings.rejected_topic}
-    topics = await cluster.topics(named | former)
+    await _require_no_former_letters(cluster, positions)
+    topics = await cluster.topics([*settings.topics, *(each.topic for each in partitions)])
+    rivals = _rivals(settings, positions, topics)
     existing = [
         it for it in partitions if it.topic in topics and it.number < topics[it.topic].partitions
     ]
@@ -77,8 +82,10 @@ async def survey(
             start = first
         if isinstance(start, str):
             result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, start)
-        elif start.letters_topic in former & topics.keys():
-            result.stopped[partition] = _left_behind(start.letters_topic)
+        elif group := rivals.get(partition.topic):
+            detail = f"the group {group} records it with other mappings"
+            error = LedgerError(Code.POSITION_UNUSABLE, detail, next_step=_ONE_FILE)
+            result.stopped[partition] = error
         else:
             result.starts[partition] = start
     await _check_anchors(cluster, result)
@@ -93,14 +100,24 @@ async def register(
     That can take several transactions, so partition 0 comes last and marks a topic as known.
     The `awaited` topics did not exist when the connector began, so all their messages are new.
     """
+    stale = await _require_no_former_letters(cluster, positions)
+    await positions.move({it: replace(positions.of[it], letters_topic="") for it in stale})
     settings, known = cluster.settings, {each.topic for each in positions.of if each.number == 0}
     if names := {*settings.topics, settings.rejected_topic} - known:
         new = {*await partitions_of(cluster, names)} - positions.of.keys()
         result = await survey(cluster, ledger, positions, sorted(new, reverse=True))
         older = {*settings.topics} - {*awaited}
-        for partition, position in result.starts.items():
-            if settings.cluster.start == "latest" and partition.topic in older:
-                result.starts[partition] = position.advanced({}, result.logs[partition].stop)
+        is_late = settings.cluster.start == "latest"
+        ends = {it: log.stop for it, log in result.logs.items() if is_late and it.topic in older}
+        anchors = await _anchors_before(cluster, result.logs, ends)
+        for it, first in result.starts.items():
+            if it.topic != settings.rejected_topic:
+                result.starts[it] = replace(
+                    first.advanced({}, ends.get(it, first.offset)),
+                    anchor=anchors.get(it, ()),
+                    group=settings.group,
+                    claim=settings.claim(it.topic),
+                )
         await result.commit(positions)
 
 
@@ -117,8 +134,9 @@ async def move(cluster: Cluster, ledger: Ledger, partition: Partition, offset: i
     positions = await Positions.read(ledger, cluster.settings.ledger.positions)
     await register(cluster, ledger, positions)
     old = positions.of.get(partition, new)
-    moved = replace(old, cluster=new.cluster, topic_id=new.topic_id, steps=new.steps, anchor=())
-    await positions.move({partition: moved})
+    moved = replace(old, cluster=new.cluster, topic_id=new.topic_id, steps=new.steps, group="")
+    anchors = await _anchors_before(cluster, {partition: log}, {partition: offset})
+    await positions.move({partition: replace(moved, anchor=anchors.get(partition, ()))})
 
 
 async def partitions_of(cluster: Cluster, topics: Collection[str]) -> list[Partition]:
@@ -127,10 +145,29 @@ async def partitions_of(cluster: Cluster, topics: Collection[str]) -> list[Parti
     return [Partition(name, it) for name in existing for it in range(existing[name].partitions)]
 
 
-def _left_behind(topic: str) -> LedgerError:
-    detail = f"its rejected messages are in {topic}, where no retry or erasure would reach them"
-    step = "Set rejected.topic to that again. To change it, retry its messages and delete it first."
-    return LedgerError(Code.POSITION_UNUSABLE, detail, next_step=step)
+def _rivals(settings: Settings, positions: Positions, topics: dict[str, Topic]) -> dict[str, str]:
+    """Returns by topic another group with other mappings. Its connectors may still be running."""
+    return {
+        topic: position.group
+        for (topic, _), position in positions.of.items()
+        if position.group not in ("", settings.group)
+        and topic in topics
+        and position.topic_id == topics[topic].id
+        and position.claim != settings.claim(topic)
+    }
+
+
+async def _require_no_former_letters(cluster: Cluster, positions: Positions) -> list[Partition]:
+    """Returns the partitions that still name another topic of letters, which must be deleted."""
+    own = "", cluster.settings.rejected_topic
+    former = {
+        it: at.letters_topic for it, at in positions.of.items() if at.letters_topic not in own
+    }
+    for topic in await cluster.topics(former.values()) if former else ():
+        detail = f"rejected messages are in {topic}, where no retry or erasure would reach them"
+        step = "Name that in rejected.topic. To change it, retry its messages and delete it first."
+        raise LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
+    return [*former]
 
 
 def _continued(position: Position, first: Position, log: range) -> Position | str:
@@ -164,19 +201,37 @@ async def _check_anchors(cluster: Cluster, result: Survey) -> None:
         for partition, each in result.starts.items()
         if each.anchor and each.anchor[0] in result.logs[partition]
     }
+    for partition, message in (await _search_back(cluster, result.logs, stretches)).items():
+        anchor = result.starts[partition].anchor
+        if message.leader_epoch > anchor[2] or (
+            message.offset == anchor[0] and anchor_of(message) != anchor
+        ):
+            detail = f"the log was truncated: offset {message.offset} has another message now"
+            result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, detail)
+            del result.starts[partition]
+
+
+async def _anchors_before(
+    cluster: Cluster, logs: dict[Partition, range], ends: dict[Partition, int]
+) -> dict[Partition, tuple[int, ...]]:
+    stretches = {it: range(end - 1, end) for it, end in ends.items() if end - 1 in logs[it]}
+    last = await _search_back(cluster, logs, stretches)
+    return {partition: anchor_of(message) for partition, message in last.items()}
+
+
+async def _search_back(
+    cluster: Cluster, logs: dict[Partition, range], stretches: dict[Partition, range]
+) -> dict[Partition, Message]:
+    """Returns the last message at or before some offsets of each partition that has one."""
+    last: dict[Partition, Message] = {}
     while stretches:
-        last, earlier = await _last_messages(cluster, stretches), {}
-        for partition, offsets in stretches.items():
-            anchor, start = result.starts[partition].anchor, result.logs[partition].start
-            if (message := last.get(partition)) is None:
-                earlier[partition] = range(max(start, offsets[0] - 64 * len(offsets)), offsets[0])
-            elif message.leader_epoch > anchor[2] or (
-                message.offset == anchor[0] and anchor_of(message) != anchor
-            ):
-                detail = f"the log was truncated: offset {message.offset} has another message now"
-                result.stopped[partition] = LedgerError(Code.POSITION_UNUSABLE, detail)
-                del result.starts[partition]
-        stretches = {partition: offsets for partition, offsets in earlier.items() if offsets}
+        last |= await _last_messages(cluster, stretches)
+        stretches = {
+            it: range(max(logs[it].start, at.start - 64 * len(at)), at.start)
+            for it, at in stretches.items()
+            if it not in last and at.start > logs[it].start
+        }
+    return last
 
 
 async def _last_messages(

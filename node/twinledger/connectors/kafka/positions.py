@@ -55,6 +55,8 @@ class Position:
             the first is ALL, and the last is 0. Between two batches there is only one.
         mappings: The digest of the mappings by which the masks count readings.
         group: The consumer group that last took the partition.
+        claim: That group's `Settings.claim` of the topic.
+        has_met_private: Whether a mapping without readers has ever named a private series.
         anchor: The last message read, if any: its offset, a salted digest of its time, its epoch.
         letters: The latest bundle of this partition's messages that were set aside.
         letters_topic: The topic of that bundle.
@@ -71,6 +73,8 @@ class Position:
     gaps: int = 0
     last_gap: str = ""
     group: str = ""
+    claim: str = ""
+    has_met_private: bool = False
     letters_topic: str = ""
 
     @property
@@ -186,6 +190,11 @@ class Positions:
     def name(self) -> str:
         """Tells them from the positions in another twin or ledger."""
         return f"{self._ledger.chain_id.hex()[:16]} {self._twin.id}"
+
+    @property
+    def has_met_private(self) -> bool:
+        """Whether the mappings alone do not tell which messages are private."""
+        return any(each.has_met_private for each in self.of.values())
 
     @property
     def moves_max(self) -> int:

@@ -57,10 +57,6 @@ _DISPUTED: Final = LedgerError(
     message="It waits, because another connector of the group has other mappings for this topic.",
     next_step="Only one of them gets each message, so give all the same [[readings]].",
 )
-_ONE_FILE: Final = (
-    "Keep all mappings of a topic in one file. To change them and cluster.group, start once with"
-    " only one of the changes."
-)
 _REMAPPED: Final = (
     "%s was recorded with other mappings until now. Each message is read only once, so keep all"
     " mappings of a topic in one file."
@@ -128,7 +124,7 @@ class Connector:
         ) as ledger:
             await Positions.read(ledger, self.settings.ledger.positions)
             await Letters(cluster).create()
-            async with aclosing(Member(cluster, self.mapper.digests)) as member:
+            async with aclosing(Member(cluster)) as member:
                 await _Connection(self, cluster, member, ledger).run()
 
     async def pause(self) -> None:
@@ -238,27 +234,20 @@ class _Connection:
         return {partition: start.offset for partition, start in result.starts.items()}
 
     async def _claim(self, result: Survey) -> None:
-        """New mappings wait for the old connectors to end, or each would miss some messages.
-
-        It cannot see the connectors of another group, so it takes over from those only unchanged.
-        """
-        digests, starts, group = self._connector.mapper.digests, result.starts, self._settings.group
-        for partition, start in [*starts.items()]:
-            if start.group not in ("", group) and start.mappings != digests[partition.topic]:
-                detail = f"the group {starts.pop(partition).group} records it with other mappings"
-                error = LedgerError(Code.POSITION_UNUSABLE, detail, next_step=_ONE_FILE)
-                result.stopped[partition] = error
-        changed = {it for it, start in starts.items() if start.mappings != digests[it.topic]}
+        """New mappings wait for the old connectors to end, or each would miss some messages."""
+        settings, starts = self._settings, result.starts
+        claims = {topic: settings.claim(topic) for topic in settings.topics}
+        changed = {it for it, start in starts.items() if start.claim != claims[it.topic]}
         disputed = await self._member.disputed(changed)
         for partition in self._disputed - disputed:
             self._problems.resolve(str(partition), _DISPUTED.code)
-        for topic in {it.topic for it in changed - disputed if starts[it].mappings}:
+        for topic in {it.topic for it in changed - disputed if starts[it].claim}:
             self._connector.warn_once(_REMAPPED, topic)
         for partition in disputed:
             result.stopped[partition] = _DISPUTED
             del starts[partition]
         for partition, start in starts.items():
-            starts[partition] = replace(start.under(digests[partition.topic]), group=group)
+            starts[partition] = replace(start, group=settings.group, claim=claims[partition.topic])
         self._disputed = disputed
 
     async def _follow(self, offsets: dict[Partition, int]) -> None:
@@ -326,9 +315,7 @@ class _Connection:
         logs = await self._cluster.logs(self._followed)
         self._connector.lag = sum(max(logs[it].stop - positions[it].offset, 0) for it in logs)
         self._connector.gaps = sum(positions[each].gaps for each in logs)
-        if topics and Partition(min(topics), 0) in (
-            self._share or ()
-        ):  # one of the group is enough
+        if not topics or Partition(min(topics), 0) in (self._share or ()):  # one is enough
             await self._review_letters()
         for each in problems.open:
             problems.resolve(each.subject, each.code, quiet_seconds=_QUIET_SECONDS)

@@ -1,5 +1,6 @@
 """The settings of the Kafka connector: a TOML file and the environment, checked first."""
 
+import hashlib
 import re
 from pathlib import Path
 from typing import Annotated, Final, Literal, Self
@@ -133,6 +134,16 @@ class Settings(Section):
     def rejected_topic(self) -> str:
         """The topic for messages that are set aside."""
         return self.rejected.topic or f"{self.ledger.positions}.rejected"
+
+    def claim(self, topic: str) -> str:
+        """Returns a digest of the settings on which all connectors of a topic must agree."""
+        mappings = [
+            [f"{key} {value}" for key, value in sorted(each) if value]
+            for each in self.readings
+            if each.topic == topic
+        ]
+        text = repr([mappings, self.recording.readers, self.recording.keep])
+        return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
 
     @model_validator(mode="after")
     def _check(self) -> Self:

@@ -55,7 +55,11 @@ def parse_location(text: str) -> str:
         is_valid = bool(_BUCKET.fullmatch(location))
     else:
         path = re.sub("^file://(?=/)", "", text)
-        location = os.path.abspath(os.path.expanduser(path))  # noqa: PTH100, PTH111 - never raise
+        path = os.path.expanduser(path)  # noqa: PTH111 - it never raises
+        if re.match("[\"'\u2018-\u201e$~\\\\]", path):
+            detail = f"--lake begins with {path[0]}; give the whole path, without quotes"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+        location = os.path.abspath(path)  # noqa: PTH100 - it never raises
         # Readers take a file's address for a URL, and disagree on these characters.
         is_valid = bool(path) and location.isprintable() and not re.search(r"[:?#%;]", location)
     if not is_valid or len(location) > _LOCATION_LENGTH_MAX:

@@ -122,12 +122,15 @@ def test_another_group_goes_on_and_other_positions_are_refused(plant):
     assert plant.values() == [0, 1]
 
 
-def test_a_truncated_log_stops_its_partition_until_an_operator_moves_it(plant, kafka):
+@pytest.mark.parametrize("was_moved", [False, True])
+def test_a_truncated_log_stops_its_partition_until_an_operator_moves_it(plant, kafka, was_moved):
     plant.pulses(0)
     (file,) = kafka.folder.glob(f"data/{plant.topic}-0/*.log")
     backup = file.read_bytes()
     plant.pulses(1, 2)
     plant.drain()
+    if was_moved:
+        plant.command("kafka", "--move", f"{plant.topic}:0=3")
     kafka.kill()
     file.write_bytes(backup)
     kafka.start()
@@ -335,10 +338,14 @@ def test_a_topic_that_is_too_small_for_rejected_messages_is_refused(plant, admin
     assert "max.message.bytes" in invoke("connect", "kafka", plant.file, "--check").output
 
 
-def test_another_group_with_other_mappings_takes_no_message_away(plant):
+def test_another_group_with_other_mappings_takes_no_message_away(plant, admin):
     with plant.running() as first:
         plant.until(lambda: first.share)
-    plant.send({"pulse": 1, "heat": 2})
+    done(admin.create_partitions([NewPartitions(plant.topic, 3)]))
+    plant.until(lambda: 2 in plant.producer.list_topics(plant.topic).topics[plant.topic].partitions)
+    plant.send({"pulse": 1, "heat": 2}, partition=2)
+    plant.configure('group = "second"', pulse=PRIVATE)
+    assert len(plant.command("status")["problems"]) == 3
     plant.configure('group = "second"', heat="")
     with plant.running():
         plant.until_reported("records it with other mappings")
@@ -352,11 +359,13 @@ def test_a_topic_with_rejected_messages_is_not_left_behind(plant, admin, monkeyp
     plant.drain()
     plant.pulses(1)
     monkeypatch.setenv("TWINLEDGER_KAFKA_REJECTED__TOPIC", f"{plant.positions}.other")
-    with plant.running():
-        plant.until_reported("no retry or erasure would reach them")
+    assert "delete it first" in " ".join(
+        invoke("connect", "kafka", plant.file, "--check").output.split()
+    )
     done(admin.delete_topics([former := f"{plant.positions}.rejected"]))
     plant.until(lambda: former not in admin.list_topics(timeout=60).topics)
     plant.drain()
+    assert "letters_topic" not in str(plant.client.twins.get(plant.positions).reported)
     assert plant.values() == [1]
 
 
@@ -380,13 +389,16 @@ def test_the_other_readings_of_an_erased_copy_are_retried_once(plant, kafka, mon
 
 
 def test_a_copy_for_a_missing_twin_expires_as_its_mapping_says(plant):
-    plant.configure(pulse=PRIVATE + '\nkeep = "2d"\nnumeric = true')
-    plant.pulses("old", key="unknown", days_ago=5)
-    plant.pulses("new", key="unknown")
+    plant.configure(pulse=PRIVATE)
+    plant.pulses("for ever", key="unknown", days_ago=5)
+    plant.drain()
+    plant.configure(pulse=PRIVATE + '\nkeep="2d"\nnumeric=true\ntime_at="t"\ntime_unit="ms"')
+    for days in (5, 0):
+        plant.send({"pulse": "high", "t": plant.now_ms - days * 86_400_000}, key="unknown")
     plant.drain()
     with plant.running():
         plant.until_reported("were destroyed")
-    assert plant.command("status")["rejected"] == 1
+    assert plant.command("status")["rejected"] == 2
 
 
 @pytest.mark.parametrize(("readers", "copy_all"), [("", "false"), (PRIVATE, "true")])
@@ -414,3 +426,62 @@ def test_equal_timestamps_cannot_be_recognised_in_the_positions(plant, kafka):
         plant.drain()
     values = plant.client.twins.get(plant.positions).reported.values()
     assert len({decoded(it)[1].anchor for it in values if "anchor" in it}) == 2
+
+
+def test_no_nameless_copy_stays_once_a_series_turns_out_to_be_private(plant, kafka, monkeypatch):
+    monkeypatch.setattr(letters, "_COMPACTION_MS", 100)
+    topic = f"{plant.positions}.rejected"
+    plant.pulses("nameless", key="\0")
+    plant.drain()
+    assert b"nameless" in stored(kafka, topic)
+    for readers in (PRIVATE, ""):
+        plant.configure(pulse=readers)
+        plant.pulses(1)
+        plant.drain()
+    plant.pulses("nameless", key="\0")
+    with plant.running():
+        plant.until_settled()
+        plant.until(lambda: b"nameless" not in stored(kafka, topic))
+    assert plant.command("status")["rejected"] == 2
+
+
+def test_a_failed_retry_beside_a_private_topic_keeps_a_public_copy(plant, kafka, admin):
+    plant.configure(pulse=PRIVATE)
+    plant.pulses(1, key="unknown")
+    plant.topic += "-public"
+    kafka.make_topic(plant.topic)
+    text = plant.file.read_text() + f'[[readings]]\ntopic = "{plant.topic}"\nseries = "heat"\n'
+    plant.file.write_text(text + 'twin = "{header.id}"')
+    plant.send("42")
+    plant.drain()
+    done(admin.delete_records([TopicPartition(plant.topic, 0, 1)]))
+    assert plant.command("retry")["rejected"] == 2
+    plant.file.write_text(text + 'twin = "{key}"')
+    plant.command("retry")
+    assert plant.values("heat") == [42]
+
+
+def test_an_erasure_reaches_the_copies_after_their_source_is_deleted(plant, admin):
+    plant.configure(pulse=PRIVATE + "\nnumeric = true")
+    plant.pulses(1, "confidential")
+    plant.drain()
+    done(admin.delete_topics([plant.topic]))
+    plant.until(lambda: plant.topic not in admin.list_topics(timeout=60).topics)
+    plant.client.content.erase(plant.twin, "pulse")
+    with plant.running():
+        plant.until_reported("were destroyed")
+    assert plant.command("status")["rejected"] == 0
+
+
+def test_a_retry_records_an_erased_value_under_no_other_name(plant):
+    plant.configure(pulse=PRIVATE, mood="numeric = true")
+    plant.send({"pulse": 777, "mood": "calm"})
+    plant.drain()
+    plant.client.content.erase(plant.twin, "pulse")
+    with plant.running():
+        plant.until_reported("were destroyed")
+    plant.client.twins.create(other := f"x-{plant.twin}")
+    plant.configure(pulse=PRIVATE, mood="")
+    plant.file.write_text(plant.file.read_text().replace("{key}", "x-{key}"))
+    plant.command("retry")
+    assert {*plant.client.twins.get(other).latest} == {"mood"}

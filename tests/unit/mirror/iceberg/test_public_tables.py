@@ -238,3 +238,11 @@ def test_a_bad_location_is_refused_without_being_repeated(text):
     with pytest.raises(LedgerError, match="s3://BUCKET/PREFIX") as raised:
         parse_location(text)
     assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    "text", ['"/srv/a"', "\u201c/srv/a\u201d", "$HOME/a", "~no-one/a", r"\\a\b"]
+)
+def test_a_location_that_no_shell_has_expanded_is_not_taken_for_a_relative_one(text):
+    with pytest.raises(LedgerError, match="give the whole path"):
+        parse_location(text)
