@@ -172,13 +172,13 @@ def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
 
 def test_a_vote_that_would_stop_the_ledger_is_refused_after_asking_every_node(mirrors, chromium):
     utility, maintenance = mirrors
-    number = propose(utility, ChangeProtocol(3, 5_000))
+    number = propose(utility, ChangeProtocol(4, 5_000))
     with browser_of(chromium, maintenance, "ben", LAPTOP) as ben:
-        press(item(ben, "protocol version 3"), "Vote for…")
-        expect(dialog(ben)).to_contain_text("utility-1 executes up to protocol 2")
+        press(item(ben, "protocol version 4"), "Vote for…")
+        expect(dialog(ben)).to_contain_text("utility-1 executes up to protocol 3")
         expect(dialog(ben).get_by_role("button")).to_have_text(["Back", ""])
         press(dialog(ben), "Back")
-        press(item(ben, "protocol version 3"), "Vote against…")
+        press(item(ben, "protocol version 4"), "Vote against…")
         expect(dialog(ben)).to_contain_text("You sign as")
         write(utility, op.withdraw(int(number)))
         press(dialog(ben), "Vote against it")
