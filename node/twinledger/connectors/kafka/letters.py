@@ -26,6 +26,7 @@ _LETTER_BYTES_MAX: Final = 900_000
 _RECORD_BYTES: Final = 1_000_000
 """The topic must take so much at once: the library's largest batch of records."""
 _HEADER_BYTES: Final = 10
+_FRAME_BYTES: Final = 100
 _COMPACTION_MS: Final = 3_600_000
 _COMPACTION_MS_MAX: Final = 7 * 24 * _COMPACTION_MS
 
@@ -98,18 +99,24 @@ class Letters:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.partition = Partition(cluster.settings.rejected_topic, 0)
+        self._counted, self._bytes = range(0), 0
+        """Some offsets from the retry's position on, and their size."""
 
     async def exists(self) -> bool:
         """Returns whether Kafka has the topic."""
         return bool(await self._cluster.topics([self.partition.topic]))
 
     async def create(self, *, is_trial: bool = False) -> None:
-        """Creates the topic, or raises CONFIG_INVALID if it exists and would refuse letters."""
+        """Creates the topic, or raises CONFIG_INVALID if it exists and would lose letters."""
         if await self.exists():
             options = await self._cluster.options_of(topic := self.partition.topic)
             if int(options.get("max.message.bytes") or _RECORD_BYTES) < _RECORD_BYTES:
                 detail = f"the topic {topic} takes only small messages"
                 step = f"In Kafka, raise its max.message.bytes to at least {_RECORD_BYTES}."
+                raise LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
+            if _retention(options, "ms") >= 0:
+                detail = f"the topic {topic} deletes rejected messages after a time"
+                step = "In Kafka, set its retention.ms to -1."
                 raise LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
         else:
             size = self._cluster.settings.rejected.max_mib << 20
@@ -151,15 +158,43 @@ class Letters:
             if (may_be_private or note.private) and not copy_all:
                 note.has_copy &= can_erase and note.has_all_spans
             records.append(self.record_of(f"{bundle}-{number}".encode(), note, message))
+        size = sum(map(_size, records))
+        if source != self.partition:  # a retry passes as many as it writes
+            await self._require_room(positions, size)
         await self._cluster.write(records)
+        if (end := (await self.log()).stop) == self._counted.stop + len(records):
+            self._counted, self._bytes = range(self._counted.start, end), self._bytes + size
         return bundle
+
+    async def _require_room(self, positions: Positions, size: int) -> None:
+        """Kafka keeps the newest bytes. Half are left for retries, erasures and other writers."""
+        topic, log = self.partition.topic, await self.log()
+        if (limit := _retention(await self._cluster.options_of(topic), "bytes")) < 0:
+            return
+        position, present = positions.of.get(self.partition), await self._cluster.topics([topic])
+        start = log.start
+        if position and topic in present and position.topic_id == present[topic].id:
+            start = max(start, position.offset)
+        if start != self._counted.start or log.stop < self._counted.stop:
+            self._counted, self._bytes = range(start, start), 0
+        new = range(self._counted.stop, log.stop)
+        async with aclosing(messages_in(self._cluster, self.partition, new)) as records:
+            self._bytes += sum([_size(each) async for each in records])
+        self._counted = range(start, log.stop)
+        if self._bytes + size > limit // 2:
+            text = f"Recording waits, because {topic} has no room for more rejected messages."
+            step = (
+                "Mend and retry them, or raise the topic's retention.bytes in Kafka. To give them"
+                f" up, use --move {self.partition}={log.stop}."
+            )
+            raise LedgerError(Code.READINGS_DELAYED, message=text, next_step=step)
 
     def record_of(self, key: bytes | None, note: Note, message: Message) -> Message:
         """Returns a letter as it is written."""
         headers = [*message.headers, (_KEY, message.key), (_NOTE, note.model_dump_json().encode())]
-        size = sum(_HEADER_BYTES + len(name.encode()) + len(it or b"") for name, it in headers)
-        if note.has_copy and size + len(message.value or b"") <= _LETTER_BYTES_MAX:
-            return Message(*self.partition, 0, 0, key, message.value, headers)
+        record = Message(*self.partition, 0, 0, key, message.value, headers)
+        if note.has_copy and _size(record) <= _LETTER_BYTES_MAX:
+            return record
         text = note.model_copy(update={"has_copy": False, "spans": []}).model_dump_json().encode()
         return Message(*self.partition, 0, 0, key, b"", [(_KEY, None), (_NOTE, text)])
 
@@ -224,3 +259,15 @@ class Letters:
                     yield record, letter
         for each in before(offsets.stop):
             yield each
+
+
+def _size(record: Message) -> int:
+    """Returns at least the bytes that a record takes in the log."""
+    sizes = (_HEADER_BYTES + len(name.encode()) + len(it or b"") for name, it in record.headers)
+    return _FRAME_BYTES + len(record.key or b"") + len(record.value or b"") + sum(sizes)
+
+
+def _retention(options: Mapping[str, str], unit: str) -> int:
+    """Returns beyond how many `ms` or `bytes` a topic deletes records; -1 if it does not."""
+    deletes = "delete" in options.get("cleanup.policy", "")
+    return int(options.get(f"retention.{unit}") or -1) if deletes else -1

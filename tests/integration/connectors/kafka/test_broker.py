@@ -331,11 +331,12 @@ def test_a_start_at_the_latest_skips_nothing_of_a_topic_that_comes_later(plant, 
     assert plant.values() == [1]
 
 
-def test_a_topic_that_is_too_small_for_rejected_messages_is_refused(plant, admin):
+@pytest.mark.parametrize("option", ["max.message.bytes", "retention.ms"])
+def test_a_topic_that_would_lose_rejected_messages_is_refused(plant, admin, option):
     topic = f"{plant.positions}.rejected"
-    done(admin.create_topics([NewTopic(topic, 1, config={"max.message.bytes": "100000"})]))
+    done(admin.create_topics([NewTopic(topic, 1, config={option: "100000"})]))
     plant.until(lambda: topic in admin.list_topics().topics)
-    assert "max.message.bytes" in invoke("connect", "kafka", plant.file, "--check").output
+    assert option in invoke("connect", "kafka", plant.file, "--check").output
 
 
 def test_another_group_with_other_mappings_takes_no_message_away(plant, admin):
@@ -485,3 +486,25 @@ def test_a_retry_records_an_erased_value_under_no_other_name(plant):
     plant.file.write_text(plant.file.read_text().replace("{key}", "x-{key}"))
     plant.command("retry")
     assert {*plant.client.twins.get(other).latest} == {"mood"}
+
+
+@pytest.mark.parametrize("gives_up", [False, True])
+def test_recording_waits_while_rejected_messages_fill_their_topic(plant, admin, gives_up):
+    topic, twin = f"{plant.positions}.rejected", f"late-{plant.twin}"
+    options = {"retention.ms": "-1", "retention.bytes": "100000"}
+    done(admin.create_topics([NewTopic(topic, 1, config=options)]))
+    plant.until(lambda: topic in admin.list_topics().topics)
+    with plant.running():
+        for value in range(3):
+            plant.until_settled()
+            plant.send({"pulse": value, "padding": "x" * 20_000}, key=twin)
+        plant.until_reported("has no room")
+    assert plant.offsets()[f"{plant.topic}:0"] == 2
+    assert plant.command("retry")["rejected"] == 2
+    if gives_up:
+        plant.command("kafka", "--move", f"{topic}:0=4")
+        plant.drain()
+    plant.client.twins.create(twin)
+    plant.command("retry")
+    plant.drain()
+    assert plant.values(twin=twin) == ([2] if gives_up else [0, 1, 2])
