@@ -44,7 +44,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.rule_text import Checked, InvalidRule, outline
 from twinledger.twins.rules.definitions import rule_name
 from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -104,7 +104,7 @@ class RuleRegistry:
         Raises:
             InvalidRule: with each problem's line and column.
             LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names;
-                PROTOCOL_TOO_OLD for a rule of the second edition under protocol 1.
+                PROTOCOL_TOO_OLD for a rule that needs a newer protocol than the ledger's.
         """
         checked = await self._checked(await _text_of(rule), timeout_seconds)
         checked.require_valid()
@@ -355,8 +355,8 @@ class RuleRegistry:
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
         members = [each.name for each in state.consortium.members]
         checked = await check(members=members, default_edition=min(state.protocol_in_force, 2))
-        if checked.definition.HasField("second"):
-            (state.protocol or GENESIS_PROTOCOL).require(2, state.height + 1)
+        needed = protocol_of_definition(checked.definition)
+        (state.protocol or GENESIS_PROTOCOL).require(needed, state.height + 1)
         return checked
 
     def _member(self) -> str:

@@ -97,6 +97,12 @@ def _firing(when: When, words: _Words, is_second: bool) -> Iterator[str]:
         also = "" if when.condition.literal.bool_value else f", and all that time {condition}"
         yield f"It fires when nothing has been written to {paths} for {duration}{also}."
         yield "It fires once for each silence, which is measured by the ledger's clock."
+    elif when.in_total:
+        yield (
+            f"Mirrors add up the time in which {condition}, over the twin's whole life, and open"
+            f" an alarm when that reaches {duration} in total."
+        )
+        yield f"On the ledger it fires only when that has been so for {duration} without a break."
     elif when.duration_us:
         yield f"It fires when {condition}, and that has been so for {duration} without a break."
         yield "It fires again only after a break."

@@ -230,10 +230,25 @@ def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
                 raise TextError(offset, f'only one action can be "on each"; {advice}')
             has_each = True
             positions.novelties.append((offset, "on each"))
+    if when.in_total:
+        _check_total(positions, dead_time, actions)
+
+
+def _check_total(positions: Positions, dead_time: Branch, actions: list[Branch]) -> None:
+    if positions.silent:
+        fault = 'silences are not added up; leave out "in total"'
+        raise TextError(positions.of(positions.silent[0]), fault)
+    if dead_time is not None:
+        fault = 'a total is reached only once; leave out "at most once in"'
+        raise TextError(dead_time.meta.start_pos, fault)
+    if other := next((each for each in actions if each.data != "raise"), None):
+        fault = f"a total is added up by mirrors, which cannot {other.data} anything"
+        raise TextError(other.meta.start_pos, f'{fault}; write "raise", or leave out "in total"')
 
 
 def _fill_duration(when: When, tree: Branch, positions: Positions) -> None:
-    token = tree.children[-1]
+    token, in_total = tree.children
+    when.in_total = in_total is not None
     when.duration_us = duration_us(token, token.start_pos)
     positions.novelties.append((tree.meta.start_pos, "for"))
     if not 0 < when.duration_us <= DURATION_US_MAX:

@@ -191,5 +191,7 @@ def _choices(expected: AbstractSet[str]) -> str:
         words, expected = ["a value"], expected & {"RPAR", "RSQB", "RBRACE"}
     elif "QMARK" in expected:
         words, expected = ["an operator"], expected - _OPERATORS - {"LPAR"}
+    elif {"IN", "_THEN"} <= expected:
+        words, expected = ['"in total"'], expected - {"IN"}
     words += sorted({_TERMINALS.get(each, f'"{each.strip("_").lower()}"') for each in expected})
     return " or ".join(filter(None, [", ".join(words[:-1]), words[-1]]))

@@ -179,10 +179,15 @@ class When(google.protobuf.message.Message):
     ACTIONS_FIELD_NUMBER: builtins.int
     DURATION_US_FIELD_NUMBER: builtins.int
     SILENT_FIELD_NUMBER: builtins.int
+    IN_TOTAL_FIELD_NUMBER: builtins.int
     dead_time_us: builtins.int
     """The least time between two firings for one twin, in microseconds."""
     duration_us: builtins.int
     """Second edition. How long the condition must be true, in microseconds; at most 3,660 days."""
+    in_total: builtins.bool
+    """Protocol 3. Mirrors add up all stretches in which the condition is true; the ledger fires as
+    without it. It needs a duration, and allows only raise_event, no silence and no dead time.
+    """
     @property
     def condition(self) -> global___Expression:
         """The condition."""
@@ -205,9 +210,10 @@ class When(google.protobuf.message.Message):
         actions: collections.abc.Iterable[global___RuleAction] | None = ...,
         duration_us: builtins.int = ...,
         silent: collections.abc.Iterable[builtins.str] | None = ...,
+        in_total: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["condition", b"condition"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us", "duration_us", b"duration_us", "silent", b"silent"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us", "duration_us", b"duration_us", "in_total", b"in_total", "silent", b"silent"]) -> None: ...
 
 global___When = When
 

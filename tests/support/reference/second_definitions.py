@@ -132,6 +132,7 @@ def read_definition(m: Any) -> tuple[str, Map]:
         tree["second"] = second_edition_of(m, tree)
     else:
         need(reads_only_itself and not m.when.duration_us and not m.when.silent)
+        need(not m.when.in_total)
         need(not any("each" in action for action in tree["actions"]))
     scope = "family" if m.second.subtypes else "model"
     return f"{scope}/{m.model}" if m.model else f"twin/{m.twin_id}", tree
@@ -148,6 +149,10 @@ def second_edition_of(m: Any, tree: Map) -> Map:
     need(sum("each" in action for action in tree["actions"]) <= 1)
     need(not duration or not any(p.startswith("before/") for p in paths_of(tree["expression"])))
     terms = {"follows": m.second.follows, "parties": parties}
+    if m.when.in_total:
+        need(duration and not silent and not m.when.dead_time_us)
+        need(all(action["kind"] == "raise_event" for action in tree["actions"]))
+        terms["in_total"] = True
     return terms | {"duration_us": duration, "silent": silent}
 
 

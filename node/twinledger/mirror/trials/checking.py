@@ -27,7 +27,7 @@ from twinledger.rule_text import (
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -81,8 +81,8 @@ def checked(view: View, text: str) -> Checked:
         members=[each.name for each in consortium.current(view).members],
         default_edition=min(consortium.protocol_in_force(view), 2),
     )
-    if result.definition.HasField("second"):
-        consortium.protocol(view).require(2, view.newest_height + 1)
+    if (needed := protocol_of_definition(result.definition)) > 1:
+        consortium.protocol(view).require(needed, view.newest_height + 1)
     return result
 
 

@@ -37,6 +37,7 @@ from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.twins.private import bindings
 from twinledger.twins.private.keys import key_range, split_key
+from twinledger.twins.rules.records import VERSIONS, VersionRecord
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.visibility import Visibility
@@ -263,6 +264,22 @@ def check_mirror(state: SortedState, parts: Iterable[BlockPart] = ()) -> None:
         _check_keys(each.key for each in part.changes.records)
 
 
+def check_snapshot(state: SortedState) -> None:
+    """Does the same for a mirror that starts from the state, and so sees no rule being added."""
+    check_mirror(state)
+    for key, raw in state.scan(VERSIONS):
+        check_rule_record(key, raw)
+
+
+def check_rule_record(key: bytes, raw: bytes | None) -> None:
+    """Refuses the record of a rule with `in total`, which would be read as a plain duration."""
+    if raw and key.startswith(VERSIONS) and b"in_total" in raw:  # decoding them all is slow
+        second = VersionRecord.decode(raw).definition.second
+        if second is not None and second.in_total:
+            name = key.removeprefix(VERSIONS).decode()
+            raise refusal(f'the rule {name} says "in total"', VERSION)
+
+
 class _KnownTransactions(ProofVisibility):
     """Leaves the transactions with something new out of a proof, like hidden ones."""
 
@@ -322,6 +339,7 @@ def _check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> No
         case claims.StateClaim():
             _check_keys(each.key for each in claim.values)
             for each in claim.values:
+                check_rule_record(each.key, each.value)
                 if each.key.startswith((TOTALS, CORRECTIONS)):
                     name = each.key.decode(errors="replace").partition("/")[2].partition("/#")[0]
                     twin_id, _, rest = name.partition("/")

@@ -143,6 +143,8 @@ class ConsortiumService:
                     if caller.is_outdated:
                         older_clients.check_rule_record(state, key)
                     if raw := state.get(key):
+                        if caller.lacks_protocol_3:
+                            before_protocol_3.check_rule_record(key, raw)
                         page.records.add(key=key, value=raw)
                         room -= len(raw)
             return page

@@ -131,7 +131,9 @@ class MirrorService:
                 with share, self._state_streams, self.chain.snapshot() as state:
                     _require_protocol(caller)
                     if caller.lacks_protocol_3:
-                        await self.readers.run(caller.sender, before_protocol_3.check_mirror, state)
+                        await self.readers.run(
+                            caller.sender, before_protocol_3.check_snapshot, state
+                        )
                     state.release_past()
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""

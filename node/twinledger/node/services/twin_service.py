@@ -55,6 +55,7 @@ from twinledger.twins.policy import POLICIES
 from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules.records import version_key
 from twinledger.twins.series.range_totals import PERIODS_MAX, combined, covering_keys, of_periods
 from twinledger.twins.series.totals import Period, TotalsKey
 from twinledger.twins.state_keys import TWINS, twin_key
@@ -326,6 +327,8 @@ class TwinService:
                 return serialized(rules_for_writer(visibility, twin_id, height))
             twin, reads_all = visibility.load(twin_id), visibility.reads_all_of(twin_id)
             rules = twin_rules(state, twin, request.moves, with_progress=reads_all)
+            for rule in rules if caller.lacks_protocol_3 else ():
+                before_protocol_3.check_rule_record(version_key(rule.version), rule.record)
             return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 
     def _start(self, request: pb.WatchRequest) -> _Position:

@@ -142,6 +142,7 @@ class Second:
         terms: Its terms.
         duration_us: How long the condition of a `when` must be true.
         silent: The properties and series that must not be written during that time.
+        in_total: Whether mirrors add up all stretches in which it is true. Execution ignores it.
         condition_paths: The twin's own paths that the requirement or condition reads, ascending.
         series_paths: The paths of series that any expression reads, ascending.
         series_segments: The number of their segments.
@@ -159,6 +160,7 @@ class Second:
         silent: tuple[str, ...],
         condition: Node,
         actions: tuple[Action, ...],
+        in_total: bool = False,
     ) -> None:
         paths = condition.paths
         computed = [p for action in actions for node in action.expressions for p in node.paths]
@@ -166,6 +168,7 @@ class Second:
         self.terms: Final = terms
         self.duration_us: Final = duration_us
         self.silent: Final = silent
+        self.in_total: Final = in_total
         self.condition_paths: Final[tuple[str, ...]] = own_paths(paths)
         self.series_paths: Final[list[str]] = [
             each for each in own_paths([*paths, *computed]) if each.startswith("telemetry/")
@@ -181,12 +184,15 @@ class Second:
 
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds."""
-        return {
+        fields: dict[str, CanonicalValue] = {
             "duration_us": self.duration_us,
             "follows": self.terms.follows,
             "parties": [*self.terms.parties],
             "silent": [*self.silent],
         }
+        if self.in_total:
+            fields["in_total"] = True
+        return fields
 
 
 class Definition:
@@ -288,6 +294,7 @@ class Definition:
             )
             if self.kind is RuleKind.WHEN:
                 fields["when"].duration_us = second.duration_us
+                fields["when"].in_total = second.in_total
                 fields["when"].silent.extend(second.silent)
         return rule_pb2.RuleDefinition(name=self.name, **fields)
 
@@ -328,7 +335,8 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
         actions = tuple([_action_from_canonical(each) for each in fields["actions"]])
         if more := fields.get("second"):
             terms = Terms(more["follows"], tuple(more["parties"]))
-            second = Second(terms, more["duration_us"], tuple(more["silent"]), expression, actions)
+            silent, in_total = tuple(more["silent"]), more.get("in_total", False)
+            second = Second(terms, more["duration_us"], silent, expression, actions, in_total)
         name, kind, dead_time_us = fields["name"], RuleKind(fields["kind"]), fields["dead_time_us"]
         path: str = fields["path"]
         return Definition(name, scope, kind, expression, path, dead_time_us, actions, second)

@@ -94,7 +94,7 @@ def print_condition(when: When) -> str:
     elif not condition.literal.bool_value:
         parts.append(_operand(condition, _AND, 0))
     duration = f" for {print_duration(when.duration_us)}" if when.duration_us else ""
-    return " && ".join(parts) + duration
+    return " && ".join(parts) + duration + " in total" * when.in_total
 
 
 def print_action(action: RuleAction) -> str:

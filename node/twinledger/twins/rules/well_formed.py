@@ -51,6 +51,8 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
 def protocol_of_definition(message: rule_pb2.RuleDefinition) -> int:
     """Returns the first protocol version that has all fields that are set in a rule."""
     when = message.when
+    if when.in_total:
+        return 3
     is_new = message.HasField("second") or when.duration_us != 0 or len(when.silent) > 0
     return 2 if is_new or any(each.set.each or each.send.each for each in when.actions) else 1
 
@@ -73,8 +75,13 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:
     # It would go stale, or change with every write to any other property.
     is_plain = rule.kind is not RuleKind.DERIVE or own_paths(rule.paths) == rule.paths
     _check(is_plain, "a derived property cannot depend on a previous value or a related twin")
+    if when.in_total:  # only a mirror knows the total, and all that it can do is open an alarm
+        _check(when.duration_us > 0, "a total needs a duration")
+        _check(not silent and not when.dead_time_us, "a total has neither silence nor a dead time")
+        only_raises = all(each.kind is ActionKind.RAISE for each in rule.actions)
+        _check(only_raises, "a total can only raise events")
     terms = Terms(edition.follows, parties)
-    second = Second(terms, when.duration_us, silent, rule.expression, rule.actions)
+    second = Second(terms, when.duration_us, silent, rule.expression, rule.actions, when.in_total)
     _check(
         not (second.reads_before and second.duration_us),
         "a comparison with the previous value is true for a moment, not for a duration",

@@ -484,7 +484,10 @@ type When struct {
 	DurationUs int64 `protobuf:"varint,4,opt,name=duration_us,json=durationUs,proto3" json:"duration_us,omitempty"`
 	// Second edition. Properties and series, as in Expression.read, none of which may be written
 	// during that time: at most 8, distinct and ascending.
-	Silent        []string `protobuf:"bytes,5,rep,name=silent,proto3" json:"silent,omitempty"`
+	Silent []string `protobuf:"bytes,5,rep,name=silent,proto3" json:"silent,omitempty"`
+	// Protocol 3. Mirrors add up all stretches in which the condition is true; the ledger fires as
+	// without it. It needs a duration, and allows only raise_event, no silence and no dead time.
+	InTotal       bool `protobuf:"varint,6,opt,name=in_total,json=inTotal,proto3" json:"in_total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +555,13 @@ func (x *When) GetSilent() []string {
 		return x.Silent
 	}
 	return nil
+}
+
+func (x *When) GetInTotal() bool {
+	if x != nil {
+		return x.InTotal
+	}
+	return false
 }
 
 // One action of a rule. Exactly one kind is set.
@@ -1268,7 +1278,7 @@ const file_twinledger_v1_rule_proto_rawDesc = "" +
 	"\n" +
 	"Assignment\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12/\n" +
-	"\x05value\x18\x02 \x01(\v2\x19.twinledger.v1.ExpressionR\x05value\"\xcf\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.twinledger.v1.ExpressionR\x05value\"\xea\x01\n" +
 	"\x04When\x127\n" +
 	"\tcondition\x18\x01 \x01(\v2\x19.twinledger.v1.ExpressionR\tcondition\x12 \n" +
 	"\fdead_time_us\x18\x02 \x01(\x03R\n" +
@@ -1276,7 +1286,8 @@ const file_twinledger_v1_rule_proto_rawDesc = "" +
 	"\aactions\x18\x03 \x03(\v2\x19.twinledger.v1.RuleActionR\aactions\x12\x1f\n" +
 	"\vduration_us\x18\x04 \x01(\x03R\n" +
 	"durationUs\x12\x16\n" +
-	"\x06silent\x18\x05 \x03(\tR\x06silent\"\xe9\x01\n" +
+	"\x06silent\x18\x05 \x03(\tR\x06silent\x12\x19\n" +
+	"\bin_total\x18\x06 \x01(\bR\ainTotal\"\xe9\x01\n" +
 	"\n" +
 	"RuleAction\x12,\n" +
 	"\x03set\x18\x01 \x01(\v2\x18.twinledger.v1.SetActionH\x00R\x03set\x12/\n" +
