@@ -19,6 +19,7 @@ from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.metrics import plain_http
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.episodes.service import keep_episodes
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.iceberg_tables import IcebergTables, LakeSettings
 from twinledger.mirror.following.link import Source
@@ -164,6 +165,7 @@ def _following(
         follower.run(),
         GapFiller(database, url, follower.store, follower.tracker).run(),
         PrivateSamples(database, url, follower).run(),
+        keep_episodes(mirror),
         *([IcebergTables(database, url, follower, lake).run()] if lake else []),
         SqlRetention(database, follower.store, follower.tracker, keep_us).run(every_seconds),
         keep_measuring(folder, database, follower.tracker),

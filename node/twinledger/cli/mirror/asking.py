@@ -54,7 +54,8 @@ class MirrorReader:
             view = View.open(snapshot, self.identity, time.time_ns() // 1_000)
             if view.has_private_series:
                 member = self._lake_head().member or member_of(self.identity)
-                access = LakeAccess(member, partial(self._open_lake, stack), not missing_library())
+                opening = partial(self._open_lake, stack)
+                access = LakeAccess(member, opening, not missing_library(), self.lake.folder.parent)
                 view = View.open(snapshot, self.identity, view.visibility.time_us, access)
             answer = query(view, *args, **kwargs)
         if not wants_json():  # there they are a part of the answer

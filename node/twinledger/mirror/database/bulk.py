@@ -103,6 +103,12 @@ def first_row(connection: Connection, query: str, parameters: Values) -> Values 
     return rows[0] if rows else None
 
 
+def all_rows(connection: Connection, query: str, *parameters: object) -> list[Any]:
+    """Returns all rows of such a query."""
+    statement = query if is_sqlite(connection) else query.replace("?", "%s")
+    return list(driver_of(connection).execute(statement, parameters).fetchall())
+
+
 def _insert_into_sqlite(
     connection: Connection, table: Table, rows: Sequence[Values], replacing: str = ""
 ) -> None:

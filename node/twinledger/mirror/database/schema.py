@@ -31,6 +31,8 @@ from sqlalchemy import (
     true,
 )
 
+from twinledger.mirror.database import episode_schema
+
 TEXT_PREFIX: Final = 64
 """The characters of a text that are indexed, and by which texts are sorted."""
 
@@ -681,6 +683,7 @@ moved_stretches: Final = _table(
     Column("type", _NAME),  # NULL for numbers
 )
 
+EPISODE_TABLES: Final = tuple(it.to_metadata(metadata) for it in episode_schema.TABLES)
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
@@ -704,6 +707,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 11),
     **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 12),
     **dict.fromkeys((moved_days, moved_stretches), 12),
+    **dict.fromkeys(EPISODE_TABLES, 13),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

@@ -7,7 +7,7 @@ from its first to its last. An unfinished tree is given up at every failure.
 
 import logging
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from itertools import dropwhile, repeat
@@ -236,6 +236,11 @@ class Writer:
         """Changes the Iceberg tables, or raises MIRROR_NOT_READY if a cut has come between."""
         with self._transaction() as connection:
             lake_index.store_commit(connection, commit)
+
+    def store_episodes(self, store: Callable[[Connection], None]) -> None:
+        """Runs one transaction on the tables of `episode_schema`."""
+        with self._transaction() as connection:
+            store(connection)
 
     def forget_lake(self) -> None:
         """Removes the Iceberg tables from the index and the catalogue."""

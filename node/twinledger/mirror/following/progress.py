@@ -86,6 +86,7 @@ class Progress:
     lake: LakeReport | None = None
     tables: TablesReport | None = None
     retention_problem: str | None = None
+    episodes_problem: str | None = None
 
     def not_ready(self, detail: str = "") -> LedgerError:
         """Returns the error for a request that needs a mirror which has caught up."""
@@ -229,6 +230,10 @@ class Tracker:
     def note_retention(self, problem: str | None) -> None:
         """Records why old samples cannot move, or that they can."""
         self._set(replace(self.progress, retention_problem=problem))
+
+    def note_episodes(self, problem: str | None) -> None:
+        """Records why readings are not compared with rules, or that they are."""
+        self._set(replace(self.progress, episodes_problem=problem))
 
     def note_growth(self, growth: Growth) -> None:
         """Records how fast the database grows."""

@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeAlias
 
+from sqlalchemy import Connection
+
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
@@ -69,6 +71,10 @@ class Store:
         """Brings back some moved samples from a time on; returns False once there are none."""
         future = self._thread.submit(lambda: self._opened().return_samples(from_us))
         return await asyncio.wrap_future(future)
+
+    def store_episodes(self, store: Callable[[Connection], None]) -> None:
+        """Runs one transaction on the tables of episodes. It blocks, so it is for other threads."""
+        self._thread.submit(lambda: self._opened().store_episodes(store)).result()
 
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""

@@ -266,6 +266,17 @@ class Snapshot:
         query = "SELECT DISTINCT height FROM segments WHERE version > ?"
         return {height for (height,) in self._manifest.run(query, after_version)}
 
+    def irregular_days(self, after_version: int, heights: range) -> set[tuple[str, int]]:
+        """Returns the collections and days that have changed other than by some blocks' samples.
+
+        Either an earlier block's segment came after a version, or one of theirs is missing.
+        """
+        late = "SELECT collection, day FROM segments WHERE version > ? AND height < ?"
+        missing = """SELECT collection, day FROM segments INDEXED BY segments_to_retry
+            WHERE retry_us IS NOT NULL AND height >= ? AND height < ?"""
+        bounds = after_version, heights.start, heights.start, heights.stop
+        return {*self._manifest.run(f"{late} UNION ALL {missing}", *bounds)}
+
     @cached_property
     def _database_height(self) -> int | None:
         height: int | None = self._connection.exec_driver_sql("SELECT height FROM mirror").scalar()

@@ -130,7 +130,8 @@ class Mirror:
         def answer() -> Answer:
             with self.database.reading() as connection, ExitStack() as stack:
                 opening = partial(self._open_lake, loop, stack)
-                lake = LakeAccess(self.member, opening, not missing_library())
+                folder = self.follower.lake.folder.parent
+                lake = LakeAccess(self.member, opening, not missing_library(), folder)
                 view = View.open(connection, identity, self.now_us(), lake)
                 if view.has_private_series and self.follower.lake.folder.exists():
                     hidden_parameters.hide(connection)  # they may come from an earlier answer

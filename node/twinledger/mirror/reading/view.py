@@ -3,6 +3,7 @@
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from sqlalchemy import Connection, Executable, select
@@ -43,11 +44,13 @@ class LakeAccess(NamedTuple):
     """The member whose private samples a mirror holds, and how a query opens them.
 
     Unless the lake `is_installed`, nothing is readable, and answers say what to install.
+    `mirror_folder` has the episodes of private series.
     """
 
     member: str
     open: Callable[["View"], Snapshot]
     is_installed: bool = True
+    mirror_folder: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,9 @@
+"""Episodes, the stretches in which a rule's condition held, and the alarms that follow from them.
+
+The pure function, in this order: `conditions` (one moment), `pieces` (stretches and their figures),
+`scanner` (readings become pieces). Its input: `sources` (what a rule reads of a twin), `readings`.
+
+Keeping them: `stores` (public and private tables), `tracks` (one rule and twin), `terms` and
+`roster` (which tracks exist), `news` (what blocks bring), `scans`, `splices` and `revisions`.
+Alarms: `alarm_rows`, `matches` with `lookups`, and `troubles`. All together: `keeper`, `service`.
+"""

@@ -1,0 +1,244 @@
+"""An alarm as people see it, and whether it is open."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+import hashlib
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import partial
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading.view import View
+
+_NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
+
+
+class Kind(StrEnum):
+    """The subject of an alarm."""
+
+    EPISODE = "episode"
+    TOTAL = "total"
+    """All episodes of a rule that says `in total`."""
+    EVENT = "event"
+    """A rule's notice, or an event of one of its earlier versions."""
+    FAILURE = "failure"
+    """The rule could not be evaluated, or could not act."""
+    RECALL = "recall"
+    """An action on each related twin has skipped some."""
+
+
+class AlarmState(StrEnum):
+    """The list that has an alarm."""
+
+    OPEN = "open"
+    CLOSED = "closed"
+    UNFOUNDED = "unfounded"
+    RESOLVED = "resolved"
+    """The recall was finished."""
+    PENDING = "pending"
+    """It is no alarm yet: its duration has not passed."""
+    MERGED = "merged"
+    """Late readings have made it a part of another."""
+
+
+class Verdict(StrEnum):
+    """How the ledger's firings and the readings compare."""
+
+    AGREED = "agreed"
+    MISSED = "missed"
+    """No firing. That is the rule for private series and for totals."""
+    UNFOUNDED = "unfounded"
+    NOT_CHECKED = "not_checked"
+
+
+class Alarm(NamedTuple):
+    """A row of `episode_alarms`. From `start_us` to `confirmed` it has an `Episode`, or None.
+
+    Attributes:
+        firings: The number of its rows in `episode_firings`.
+        version: The twin's version at its newest firing, or else when it arose, at `height`. A
+            closing must reach this version, and must not have been decided before `known_us`.
+        time_us: The time of its newest firing's cause, or else the end of the rule's duration.
+        from_us: With `to_us`, the sample time that it is about. No private sample before
+            `basis_us` has a part in it.
+        holds: Whether its condition still holds; None if that is not known.
+        corrected_height: The last correction that changed it, or 0. Then the `recorded_` figures
+            are those without corrections; None if there was no episode.
+        reason: The cause of a failure. It names no value.
+        closed_version: Its last closing. If it is open all the same, it has returned.
+        wake_us: When time alone opens it.
+        sequence: It rises, among all alarms, when its state, verdict, `holds`, `confirmed` or
+            `corrected_height` changes. It is 0 while it is pending.
+        opened_sequence: The sequence at which it last became open, or 0.
+    """
+
+    alarm_id: str
+    twin_id: str
+    name: str
+    rule: str
+    rule_version: int
+    kind: str
+    state: str = AlarmState.PENDING
+    verdict: str = Verdict.NOT_CHECKED
+    firings: int = 0
+    version: int = 0
+    height: int = 0
+    block_time_us: int = 0
+    time_us: int = 0
+    known_us: int = 0
+    from_us: int = 0
+    to_us: int = 0
+    basis_us: int = 0
+    holds: bool | None = None
+    start_us: int | None = None
+    end_us: int | None = None
+    held_us: int | None = None
+    counted_us: int | None = None
+    peak: float | None = None
+    peak_us: int | None = None
+    gaps: int | None = None
+    gap_us: int | None = None
+    confirmed: bool | None = None
+    peak_path: str = ""
+    unit: str = ""
+    corrected_height: int = 0
+    recorded_start_us: int | None = None
+    recorded_end_us: int | None = None
+    recorded_held_us: int | None = None
+    recorded_peak: float | None = None
+    reason: str = ""
+    closed_version: int | None = None
+    wake_us: int | None = None
+    moment_us: int = 0
+    last_height: int = 0
+    peak_height: int = 0
+    sequence: int = 0
+    opened_sequence: int = 0
+
+
+@dataclass(slots=True)
+class AlarmTable:
+    """The alarms of one store, during one of its transactions.
+
+    Attributes:
+        now_us: The time up to which the mirror would have heard of readings.
+        heard_us: Since when it has been in touch with its ledger.
+    """
+
+    view: View
+    store: Connection
+    is_private: bool
+    now_us: int
+    heard_us: int
+    sequence: int
+
+    def select(self, condition: str, *parameters: object) -> list[Alarm]:
+        """Returns the alarms that meet a condition."""
+        query = f"SELECT * FROM episode_alarms WHERE {condition}"
+        return [*map(Alarm._make, bulk.all_rows(self.store, query, *parameters))]
+
+    def id_of(self, *parts: object) -> str:
+        """Returns an id that every mirror gives to the same parts."""
+        return hashlib.sha256(" ".join(map(str, (self.is_private, *parts))).encode()).hexdigest()[
+            :20
+        ]
+
+    def arisen(self, alarm: Alarm, height: int) -> Alarm:
+        """Returns an alarm without a firing as one that a block has caused."""
+        time_us, version = block_time_us(self.view, height), self._version(alarm.twin_id, height)
+        return alarm._replace(
+            version=version, height=height, block_time_us=time_us, known_us=time_us
+        )
+
+    def _version(self, twin_id: str, height: int) -> int:
+        """Bisects a twin's updates: a busy one may have had millions since."""
+        rows = partial(bulk.all_rows, self.view.connection)
+        low, high = (
+            1,
+            rows("SELECT max(version) FROM updates WHERE twin_id = ?", twin_id)[0][0] or 1,
+        )
+        query = "SELECT 1 FROM updates WHERE twin_id = ? AND version = ? AND height > ?"
+        middle = high
+        while low < high:
+            low, high = (
+                (low, middle - 1) if rows(query, twin_id, middle, height) else (middle, high)
+            )
+            middle = (low + high + 1) // 2
+        return low
+
+    def save(self, alarms: Iterable[Alarm], stored: Iterable[Alarm]) -> None:
+        """Decides which of some alarms are open, and writes those that differ from their rows."""
+        earlier, rows = {it.alarm_id: it for it in stored}, []
+        for each in alarms:
+            alarm, old = self._settled(each), earlier.get(each.alarm_id)
+            if alarm.state != AlarmState.PENDING and (old is None or _NEWS(old) != _NEWS(alarm)):
+                self.sequence = max(self.sequence + 1, self.now_us)  # it outlasts lost tables
+                alarm = alarm._replace(sequence=self.sequence)
+                if alarm.state == AlarmState.OPEN and not (old and old.state == alarm.state):
+                    alarm = alarm._replace(opened_sequence=self.sequence)
+            if alarm != old:
+                rows.append(alarm)
+        bulk.upsert(self.store, episode_schema.alarms, rows)
+
+    def _settled(self, alarm: Alarm) -> Alarm:
+        if alarm.state in (AlarmState.MERGED, AlarmState.RESOLVED):
+            return alarm._replace(wake_us=None)
+        if alarm.state == AlarmState.PENDING and alarm.known_us > self.now_us:
+            return alarm._replace(wake_us=alarm.known_us)
+        is_unfounded = alarm.verdict == Verdict.UNFOUNDED
+        state, version, wake_us = (
+            AlarmState.UNFOUNDED if is_unfounded else AlarmState.OPEN,
+            None,
+            None,
+        )
+        for closing in self._closings(alarm):
+            version, return_us = (
+                closing[0],
+                None if is_unfounded else self._return_us(alarm, closing),
+            )
+            if return_us is None or return_us > self.now_us:
+                state, wake_us = AlarmState.CLOSED, return_us
+                break
+        return alarm._replace(state=state, closed_version=version, wake_us=wake_us)
+
+    def _closings(self, alarm: Alarm) -> list[Any]:
+        """Returns the first and the last closing that cover an alarm, from its present one on."""
+        query = """SELECT version, height, block_time_us FROM alarm_closings
+            WHERE twin_id = ? AND name = ? AND version >= ? AND through_version >= ? AND height <= ?
+            AND (? OR block_time_us >= ? AND coalesce(observed_at_us, block_time_us) >= ?)
+            ORDER BY version"""
+        first, known_us = max(alarm.version, alarm.closed_version or 0), alarm.known_us
+        parameters = (
+            *(alarm.twin_id, alarm.name, first, alarm.version, self.view.height),
+            *(not known_us, known_us, known_us),
+        )
+        rows = bulk.all_rows(self.view.connection, f"{query} LIMIT 1", *parameters)
+        return rows and rows + bulk.all_rows(
+            self.view.connection, f"{query} DESC LIMIT 1", *parameters
+        )
+
+    def _return_us(self, alarm: Alarm, closing: Any) -> int | None:
+        """Returns when an alarm opens again after a closing; None if nothing says that it will."""
+        version, height, closed_us = closing
+        if alarm.start_us is None:
+            return None
+        if alarm.state == AlarmState.OPEN and alarm.closed_version == version:
+            return 0
+        condition = condition_of(self.view, alarm.rule, alarm.rule_version)
+        grace_us = 0 if condition.in_total else condition.duration_us
+        grace_us = max(grace_us, condition.rule.dead_time_us)
+        if condition.silent:
+            return closed_us + max(grace_us, HOUR_US) if alarm.holds else None
+        if alarm.peak_height > height:
+            return 0
+        if not alarm.holds and not condition.in_total:
+            grace_us = max(grace_us, HOUR_US)
+        goes_on = alarm.last_height > height and abs(alarm.moment_us - closed_us) >= grace_us
+        return 0 if goes_on else None

@@ -1,0 +1,263 @@
+"""Keeps one store's episodes and alarms up with the readings, a bounded step at a time.
+
+A step's transaction holds all its results, with the backlog and the height. After any failure the
+keeper forgets what it knew, and goes on from the tables.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import islice
+from typing import Any, Final
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes import matches, news, scans, troubles
+from twinledger.mirror.episodes.alarm_rows import AlarmState, AlarmTable
+from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.roster import Roster
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.stores import Head, private_store, read_head
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.view import View
+
+STEP_S = 0.3
+"""The time for each part of a step that can be left for the next."""
+_TRACKS_AT_ONCE: Final = 200
+_TURNS: Final = 3
+"""Of so many turns, one is for all tracks alike."""
+_ALARMS_AT_ONCE: Final = 2_000
+_OLD_SAMPLES: Final = (Code.LAKE_UNAVAILABLE, Code.LAKE_DAMAGED, Code.MISSING_EXTRA)
+
+Write = Callable[[Callable[[Connection], None]], None]
+"""Runs a function in one transaction of a store."""
+
+
+@dataclass(slots=True)
+class _Step:
+    """The results of one step. Its view has the height that was taken in."""
+
+    view: View
+    head: Head
+    heard_us: int
+    scanned: list[scans.Scan] = field(default_factory=list)
+    closed: set[str] = field(default_factory=set)
+    failures: list[Any] = field(default_factory=list)
+
+
+class Keeper:
+    """The keeper of the public or of the private tables. One thread at a time may use it.
+
+    Attributes:
+        head: How far it has come.
+        wake_us: When it needs a step without any new block.
+        problem: Why some old samples cannot be read, as long as tracks wait for them.
+    """
+
+    def __init__(self, write: Write, *, is_private: bool) -> None:
+        self._write, self._is_private = write, is_private
+        self.head, self.wake_us = Head(), END_US
+        self.problem: LedgerError | None = None
+        self._roster: Roster | None = None
+        self._checked_height = self._alarms_us = self._turns = 0
+        self._owes_turn = False
+        self._raised: set[Track] = set()
+        self._timed: set[Track] = set()
+
+    def step(self, view: View, clock_us: int, heard_us: int = 0) -> bool:
+        """Does some work, and returns whether there is more.
+
+        Args:
+            view: The mirror's own view of the newest height.
+            clock_us: The time; 0 while the mirror may lack blocks, in which silences could end.
+            heard_us: Since when it has had all blocks.
+        """
+        if self._is_private and not view.has_private_series:
+            return False
+        roster, self._roster = self._roster, None
+        has_gap = view.history_from > self.head.height + 1
+        if roster is None or has_gap or not self.head.is_on_chain(view.connection):
+            if not bulk.all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
+                return False
+            roster = self._open(view)
+        step = _Step(replace(view, height=self.head.height), self.head, heard_us)
+        self._check_twins(view, roster)
+        goal = step.head.height if roster.urgent or roster.writes else self._goal(view, roster)
+        if not (roster.urgent or roster.writes) and goal >= step.head.height:
+            if not self._owes_turn:
+                self._take_blocks(step, roster, goal, clock_us)
+            # The backlog is planned on the stored pieces, so other changes of them come first.
+            is_changing = roster.writes or any(it.track.backlog for it in step.scanned)
+            self._owes_turn = bool(is_changing)
+            if not is_changing:
+                self._work_off(step, roster)
+        if self._has_results(step, roster):
+            self._write(partial(self._store, step, roster))
+        self._roster, now_us = roster, step.head.time_us
+        resting = [it.retry_us for it in roster.busy]
+        self.wake_us = min([self._alarms_us, *resting, *(it.wake_us for it in self._timed)])
+        self.problem = self.problem if any(resting) else None
+        return goal >= step.head.height and bool(
+            roster.urgent
+            or roster.unchecked
+            or self._raised
+            or self.wake_us <= now_us
+            or step.head.height < self._goal(view, roster)
+        )
+
+    @contextmanager
+    def _reading(self, view: View) -> Iterator[Connection]:
+        with private_store(view) if self._is_private else nullcontext(view.connection) as store:
+            if store is None:
+                raise LedgerError(Code.DATABASE_UNAVAILABLE, "the private episodes are gone")
+            yield store
+
+    def _open(self, view: View) -> Roster:
+        if self._is_private:
+            self._write(lambda _: None)
+        with self._reading(view) as store:
+            head = read_head(store)
+            roster = Roster(store, is_private=self._is_private)
+        is_cut = not head.is_on_chain(view.connection)
+        if is_cut or view.history_from > head.height + 1:
+            roster.start_over(view, is_cut=is_cut)
+            head = head._replace(height=view.height, block_hash="")
+        for track in roster:  # it has lost its timer
+            track.idle_wake_us = min(head.time_us, view.visibility.time_us)
+        self.head, self._checked_height, self._alarms_us = head, view.height, 0
+        self._raised, self._timed = set(), set()
+        return roster
+
+    def _check_twins(self, view: View, roster: Roster) -> None:
+        reshaped, is_erasing = news.reshaped_twins(view, self._checked_height)
+        roster.note_terms(view, is_erasing=is_erasing)
+        for twin_id in reshaped:
+            roster.note_twin(twin_id)
+        self._checked_height, until_s = view.height, time.monotonic() + STEP_S
+        for twin_id in [*islice(roster.urgent or roster.unchecked, 10 * _TRACKS_AT_ONCE)]:
+            roster.check(view, twin_id, self.head.height)
+            for track in roster.tracks.get(twin_id, {}).values():
+                self._raised.add(track)
+                if track.inputs.condition.has_clock:
+                    self._timed.add(track)
+            if time.monotonic() > until_s:
+                break
+        if roster.writes:
+            self._timed = {it for it in self._timed if it in roster}
+
+    def _goal(self, view: View, roster: Roster) -> int:
+        return min(view.height, view.lake.height) if roster.needs_lake else view.height
+
+    def _take_blocks(self, step: _Step, roster: Roster, goal: int, clock_us: int) -> None:
+        old = step.head
+        view = step.view = replace(step.view, height=news.next_height(step.view, old.height, goal))
+        now_us = max(block_time_us(view, view.height), 0 if view.is_past else clock_us)
+        step.head = old._replace(height=view.height, time_us=now_us)
+        arrived = news.News(view, roster, old.height)
+        arrived.take_public()
+        if roster.needs_lake:
+            arrived.take_private(old.lake_version or view.lake.version)
+            step.head = step.head._replace(lake_version=view.lake.version)
+            for track in roster if view.lake.version < old.lake_version else ():
+                roster.outdate_all(track, now_us)  # the lake was made anew
+        if not self._is_private:
+            step.failures = troubles.failures_in(view, old.height)
+            owners = (roster.tracks.get(it, {}) for it in arrived.raised)
+            self._raised.update(it for own in owners for it in own.values())
+        step.closed = arrived.closed
+        due: dict[Track, list[Any]] = {it: [] for it in self._timed if it.wake_us <= now_us}
+        until_s = time.monotonic() + 3 * STEP_S
+        for track, new in (due | arrived.readings).items():
+            if time.monotonic() < until_s:
+                step.scanned += scans.go_on(roster, track, new, now_us)
+            else:
+                scans.put_off(roster, track, new)
+
+    def _work_off(self, step: _Step, roster: Roster) -> None:
+        """Gives some tracks a turn: first those whose newest readings wait."""
+        now_us = step.head.time_us
+        ready = [it for it in roster.busy if it.retry_us <= now_us]
+        self._turns += 1
+        first = [it for it in ready if not it.scanners] if self._turns % _TURNS else []
+        if not (tracks := (first or ready)[:_TRACKS_AT_ONCE]):
+            return
+        try:
+            with self._reading(step.view) as store:
+                until_s = time.monotonic() + 3 * STEP_S
+                for scan in scans.work_off(step.view, store, tracks, now_us, until_s):
+                    step.scanned.append(scan)
+                    roster.busy.pop(scan.track, None)
+                    scan.track.retry_us = 0
+                    roster.touch(scan.track)
+        except LedgerError as error:
+            if error.code not in _OLD_SAMPLES:
+                raise
+            self.problem = LedgerError(error.code, error.detail)
+            for track in tracks:
+                track.retry_us = now_us + MINUTE_US
+
+    def _has_results(self, step: _Step, roster: Roster) -> bool:
+        query = "SELECT hash FROM blocks WHERE height = ?"
+        ((block_hash,),) = bulk.all_rows(step.view.connection, query, step.head.height)
+        step.head = step.head._replace(block_hash=block_hash, unchecked=roster.waiting)
+        has_moved = step.head._replace(time_us=self.head.time_us) != self.head
+        is_due = self._alarms_us <= step.head.time_us
+        return bool(
+            has_moved or is_due or step.scanned or roster.changed or roster.writes or self._raised
+        )
+
+    def _store(self, step: _Step, roster: Roster, store: Connection) -> None:
+        head, is_first = step.head, not self.head.block_hash
+        if not (self._is_private or head.is_on_chain(store)) or not (
+            is_first or read_head(store) == self.head
+        ):
+            raise LedgerError(Code.MIRROR_NOT_READY, "its tables changed during a step")
+        table = AlarmTable(
+            step.view, store, self._is_private, head.time_us, step.heard_us, head.sequence
+        )
+        for write in roster.writes:
+            write(store)
+        roster.writes.clear()
+        if is_first and not self._is_private:
+            step.failures = troubles.failures_so_far(step.view)
+        troubles.note_failures(table, step.failures)
+        periods = defaultdict[Track, list[tuple[int, int]]](list, {it: [] for it in self._raised})
+        for track, as_recorded, from_us, to_us, pieces in step.scanned:
+            periods[track].append(Layer(store, track, as_recorded).splice(from_us, to_us, pieces))
+        self._raised = set()
+        for track, own in periods.items():
+            judged_version = track.judged_version
+            if track in roster and matches.update(table, track, own):
+                self._raised.add(track)
+            if track.judged_version != judged_version:
+                roster.changed.add(track)
+            for period in own:
+                troubles.note_stretches(table, track, *period)
+        self._settle(table, step.closed)
+        bulk.upsert(
+            store, episode_schema.tracks, [it.row() for it in roster.changed if it in roster]
+        )
+        roster.changed.clear()
+        self.head = head._replace(
+            sequence=table.sequence, unchecked=roster.waiting + len(self._raised)
+        )
+        bulk.delete(store, episode_schema.head, [()])
+        bulk.upsert(store, episode_schema.head, [self.head])
+
+    def _settle(self, table: AlarmTable, closed: set[str]) -> None:
+        """Applies new closings, and opens the alarms whose time has come."""
+        for twin_id in closed:
+            states = AlarmState.OPEN, AlarmState.UNFOUNDED
+            rows = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id)
+            table.save(rows, rows)
+        rows = table.select(f"wake_us <= ? ORDER BY wake_us LIMIT {_ALARMS_AT_ONCE}", table.now_us)
+        table.save(rows, rows)
+        ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")
+        self._alarms_us = END_US if wake_us is None else wake_us

@@ -1,0 +1,120 @@
+"""The questions about a track's totals, corrections and properties on which its alarms depend."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from operator import itemgetter
+from typing import Final
+
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.conditions import is_sampled
+from twinledger.mirror.episodes.pieces import Episode, State
+from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql.private import fleet
+from twinledger.mirror.reading.view import View
+
+_HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
+
+
+def summed(episodes: Sequence[Episode]) -> Episode | None:
+    """Returns the figures of some episodes in order, as those of one."""
+    if not episodes:
+        return None
+    worst = max(episodes, key=lambda it: (it.peak is not None, it.score))
+    return episodes[-1]._replace(
+        start_us=episodes[0].start_us,
+        basis_us=episodes[0].basis_us,
+        first_height=episodes[0].first_height,
+        **{name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height")},
+        **{
+            name: sum(getattr(it, name) for it in episodes)
+            for name in ("held_us", "gaps", "gap_us")
+        },
+    )
+
+
+def total(layer: Layer) -> list[Episode]:
+    """Returns all episodes of a layer as one; nothing if it has none."""
+    orders = ("start_us", "peak IS NULL, score DESC, start_us", "start_us DESC")
+    queries = (f"SELECT * {_HELD} ORDER BY {order} LIMIT 1" for order in orders)
+    ends = summed(
+        [episode_of(row) for it in queries for row in all_rows(layer.store, it, *layer.key)]
+    )
+    if ends is None:
+        return []
+    query = f"""SELECT sum(held_us), sum(gaps), sum(gap_us), max(height),
+        sum(CASE WHEN confirmed OR gaps = 0 THEN held_us ELSE 0 END) {_HELD}"""
+    held_us, gaps, gap_us, height, sure_us = map(int, all_rows(layer.store, query, *layer.key)[0])
+    duration_us = layer.track.inputs.condition.duration_us
+    ends = ends._replace(lasted=held_us >= duration_us, confirmed=sure_us >= duration_us)
+    return [ends._replace(held_us=held_us, gaps=gaps, gap_us=gap_us, height=height)]
+
+
+def total_reached_us(layer: Layer) -> int | None:
+    """Returns when the episodes add up to the rule's duration, if the last goes on long enough."""
+    duration_us = layer.track.inputs.condition.duration_us
+    query = f"""SELECT counted_us - total_us FROM (
+            SELECT end_us, counted_us, sum(held_us) OVER (ORDER BY start_us) AS total_us {_HELD}
+        ) totals WHERE total_us >= ? OR end_us IS NULL ORDER BY counted_us LIMIT 1"""
+    rows = all_rows(layer.store, query, *layer.key, duration_us)
+    return int(rows[0][0]) + duration_us if rows else None
+
+
+def height_at(view: View, time_us: int) -> int:
+    """Returns the last block up to a time, or 0."""
+    query = (
+        "SELECT height FROM blocks WHERE time_us <= ? ORDER BY time_us DESC, height DESC LIMIT 1"
+    )
+    rows = all_rows(view.connection, query, time_us)
+    return int(rows[0][0]) if rows else 0
+
+
+def corrected_height(view: View, track: Track, from_us: int, to_us: int) -> int:
+    """Returns the last block that corrected a sample which bears on a period, or 0.
+
+    With one series those are the samples in it and at its end. Otherwise an earlier one may hold.
+    """
+    condition, heights = track.inputs.condition, [0]
+    query = """SELECT coalesce(max(height), 0) FROM corrections
+        WHERE twin_id = ? AND series = ? AND time_us BETWEEN ? AND ? AND height <= ?"""
+    series = [it for it in track.inputs.sources if track.is_corrected and is_series(it.key)]
+    for source in series:
+        first_us = from_us
+        if len(condition.paths) > 1 or condition.reads_before or condition.rule.second is None:
+            (earlier,) = nearest(view, [Lookup(source, 0, from_us, True)], -1)
+            first_us = earlier[-1][0] if earlier else from_us
+        key = source.twin_id, source.key.removeprefix(SERIES_PREFIX)
+        heights += all_rows(view.connection, query, *key, first_us, to_us, view.height)[0]
+        if source.bound and source.bound.readable:
+            changes = fleet.changes(view, [source.bound]).get(source.bound.number, [])
+            ends = (bisect_left(changes, it, key=itemgetter(0)) for it in (first_us, to_us + 1))
+            heights += [
+                view.lake.origin(it.slot, it.time_us, it.segment).height
+                for it in changes[slice(*ends)]
+            ]
+    return max(heights)
+
+
+def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:
+    """Returns whether samples alone decide on a firing, given the start of its cause and its block.
+
+    The ledger reads `now` and properties as they are at the block, which may be what was meant.
+    """
+    condition, sources = track.inputs.condition, track.inputs.sources
+    is_about_samples = condition.has_samples or (
+        condition.silent and all(map(is_sampled, condition.silent))
+    )
+    if condition.reads_now or not is_about_samples:
+        return False
+    # Without a model, the order of arrival decides whether the ledger divides an int as a double.
+    if "/" in condition.node.to_canonical()[::2] and not any(it.is_double for it in sources):
+        return False
+    query = """SELECT 1 FROM changes WHERE twin_id = ? AND key = ? AND time_us >= ?
+        AND version > 1 AND height <= ? LIMIT 1"""
+    others = (it for it in sources if not is_series(it.key))
+    return not any(
+        all_rows(view.connection, query, it.twin_id, it.key, from_us, height) for it in others
+    )

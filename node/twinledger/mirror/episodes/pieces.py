@@ -1,0 +1,200 @@
+"""Stretches of sample time, and how pieces of them add up to episodes.
+
+An episode's figures do not depend on where it was cut into pieces. So a late sample costs the
+readings of one piece, however long its episode is.
+"""
+
+from collections.abc import Iterable, Iterator
+from copy import copy
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.episodes.conditions import Condition
+
+END_US: Final = 1 << 62
+"""The end of a stretch that has not ended. A duration can be added to it."""
+GAP_US: Final = 15 * MINUTE_US
+"""A longer time between two readings is a gap, as is one with a null in it."""
+MOMENTS_MAX = 500
+"""The moments of one piece."""
+
+
+class State(StrEnum):
+    """The outcome of a condition. Where it is false there is no stretch."""
+
+    HELD = "held"
+    DROPOUT = "dropout"
+    """It fails on a null. After `HELD`, the last value holds."""
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+    """The mirror lacks the readings."""
+    ARMED = "armed"
+    """A silence's condition is true, but something was written within its duration."""
+
+
+COUNTED: Final = frozenset({State.HELD, State.DROPOUT, State.FAILED})
+"""The states whose pieces have figures."""
+
+
+@dataclass(slots=True)
+class Piece:
+    """A stretch with one state, without its end.
+
+    Attributes:
+        basis_us: The time of the oldest private sample on which it rests.
+        moments: The times at which something was written. The last is `moment_us`.
+        readings: Those among them that confirm it, from `first_us` to `last_us`.
+        is_dropped: Whether a null has come since the last reading.
+        score: How bad the peak is.
+        height: The greatest of all moments. The other heights are those of single moments.
+    """
+
+    start_us: int
+    end_us: int
+    state: str
+    reason: str = ""
+    basis_us: int = END_US
+    moments: int = 0
+    moment_us: int = -1
+    readings: int = 0
+    first_us: int = -1
+    last_us: int = -1
+    is_dropped: bool = False
+    gaps: int = 0
+    gap_us: int = 0
+    score: float = 0.0
+    peak: float | None = None
+    peak_us: int | None = None
+    peak_height: int = 0
+    first_height: int = 0
+    last_height: int = 0
+    height: int = 0
+
+    def note_moments(self, count: int, last_us: int, first: int, last: int, greatest: int) -> None:
+        """Adds later moments, with their heights."""
+        self.moments += count
+        self.moment_us, self.last_height = last_us, last or self.last_height
+        self.first_height, self.height = self.first_height or first, max(self.height, greatest)
+
+    def note_readings(self, count: int, first_us: int, last_us: int) -> None:
+        """Adds later readings."""
+        if not self.readings:
+            self.first_us = first_us
+        elif self.is_dropped or first_us - self.last_us > GAP_US:
+            self.gaps += 1
+            self.gap_us += first_us - self.last_us
+        self.readings += count
+        self.last_us, self.is_dropped = last_us, False
+
+    def note_peak(self, score: float, peak: float, time_us: int | None, height: int) -> None:
+        """Adds a later value."""
+        if self.peak is None or score > self.score:
+            self.score, self.peak, self.peak_us, self.peak_height = score, peak, time_us, height
+
+    def is_continued_by(self, later: "Piece") -> bool:
+        """Returns whether the next piece belongs to the same episode."""
+        is_alike = (self.state, self.reason) == (later.state, later.reason)
+        is_gap = (self.state, later.state) == (State.HELD, State.DROPOUT)
+        return self.end_us == later.start_us and (is_alike or is_gap)
+
+    def extend(self, later: "Piece") -> None:
+        """Adds the piece that continues it."""
+        self.end_us, self.basis_us = later.end_us, min(self.basis_us, later.basis_us)
+        if later.state != self.state:
+            self.is_dropped = True
+            return
+        if later.moments:
+            heights = later.first_height, later.last_height, later.height
+            self.note_moments(later.moments, later.moment_us, *heights)
+        if later.readings:
+            self.note_readings(later.readings, later.first_us, later.last_us)
+        if later.peak is not None:
+            self.note_peak(later.score, later.peak, later.peak_us, later.peak_height)
+        self.gaps += later.gaps
+        self.gap_us += later.gap_us
+
+
+class Episode(NamedTuple):
+    """A whole stretch in which a condition held, or else was not checked. See also `Piece`.
+
+    Attributes:
+        end_us: None while the last value holds.
+        held_us: Its length up to `counted_us`: its end, or else its last reading, `moment_us`.
+        confirmed: Whether readings, and not only a value that holds, span the rule's duration.
+        lasted: Whether `held_us` reaches that duration.
+    """
+
+    start_us: int
+    end_us: int | None
+    held_us: int
+    counted_us: int
+    peak: float | None = None
+    peak_us: int | None = None
+    gaps: int = 0
+    gap_us: int = 0
+    confirmed: bool = False
+    lasted: bool = False
+    readings: int = 0
+    state: str = State.HELD
+    reason: str = ""
+    basis_us: int = END_US
+    moment_us: int = -1
+    score: float = 0.0
+    peak_height: int = 0
+    first_height: int = 0
+    last_height: int = 0
+    height: int = 0
+
+    @property
+    def to_us(self) -> int:
+        """Its end, or `END_US`."""
+        return END_US if self.end_us is None else self.end_us
+
+    def overlaps(self, from_us: int, to_us: int) -> bool:
+        """Returns whether it has a part of a period."""
+        return self.start_us < to_us and from_us < self.to_us
+
+
+def joined(pieces: Iterable[Piece]) -> list[Piece]:
+    """Returns one piece for each stretch, given pieces in order."""
+    result: list[Piece] = []
+    for each in pieces:
+        if result and result[-1].is_continued_by(each):
+            result[-1].extend(each)
+        else:
+            result.append(copy(each))
+    return result
+
+
+def episodes_of(condition: Condition, pieces: Iterable[Piece]) -> Iterator[Episode]:
+    """Yields the episodes of pieces in order, and the stretches that were not checked."""
+    armed = None
+    for each in joined(pieces):
+        if each.state == State.ARMED:
+            armed = each
+            continue
+        if armed and armed.end_us == each.start_us and each.state == State.HELD:
+            each.moment_us = max(each.moment_us, each.start_us)
+            each.start_us = max(armed.start_us, each.start_us - condition.duration_us)
+        yield _episode(condition, each)
+
+
+def _episode(condition: Condition, it: Piece) -> Episode:
+    end_us = None if it.end_us == END_US else it.end_us
+    moment_us = max(it.start_us, it.last_us if condition.has_samples else it.moment_us)
+    counted_us = moment_us if end_us is None else end_us
+    held_us, last_us = counted_us - it.start_us, max(it.start_us, it.last_us)
+    gaps, gap_us, confirmed = 0, 0, it.state == State.HELD
+    if condition.has_samples and confirmed:
+        head_us, tail_us = it.first_us - it.start_us, counted_us - last_us
+        ends = [head_us] * (head_us > GAP_US) + [tail_us] * (it.is_dropped or tail_us > GAP_US)
+        gaps, gap_us = it.gaps + len(ends), it.gap_us + sum(ends)
+        confirmed = last_us - it.start_us >= (1 if condition.in_total else condition.duration_us)
+    return Episode(
+        *(it.start_us, end_us, held_us, counted_us, it.peak, it.peak_us, gaps, gap_us, confirmed),
+        *(held_us >= condition.duration_us, it.readings, it.state, it.reason),
+        *(min(it.basis_us, it.start_us), moment_us, it.score),
+        *(it.peak_height, it.first_height, it.last_height, it.height),
+    )

@@ -1,0 +1,238 @@
+"""Loads readings by their own times, from the database and the lake, for many twins at once."""
+# ruff: noqa: S608 - only numbers and constants become part of a statement
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.episodes.pieces import END_US, State
+from twinledger.mirror.episodes.scanner import DOUBT, LIFE, Reading, Unreadable
+from twinledger.mirror.episodes.sources import PRUNED, Inputs, Source
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql import sample_values
+from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.old_samples import Need, Take, table_for
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private import gaps
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.twins.private.keys import SERIES_SHIFT
+from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.series.totals import CALENDAR_END_US
+
+_TIES_MAX: Final = 1_000
+_CHARACTERS_MAX: Final = 16_384
+_JSON: Final = f"CASE WHEN length(json) > {_CHARACTERS_MAX} THEN '' ELSE json END"
+CHANGES: Final = f"""SELECT time_us, height, version, removed, {_JSON} FROM changes
+    WHERE twin_id = ? AND key = ? AND height <= ?"""
+"""The query for the rows that `reading_of` takes of a property or relationship."""
+PRIVATE_COLUMNS: Final = f"time_us, height, 0, number, {_JSON}"
+_TOO_LARGE: Final = Unreadable(State.FAILED, "a value is too large, or too many have one time")
+_FIRST_REACH_US: Final = 15 * MINUTE_US
+_WIDENING: Final = 16
+_TIME: Final = itemgetter(0)
+
+
+class Request(NamedTuple):
+    """A period of one twin, with its samples as they are corrected or as they were recorded."""
+
+    inputs: Inputs
+    from_us: int
+    to_us: int
+    as_recorded: bool = False
+
+
+class Lookup(NamedTuple):
+    """A period of one source."""
+
+    source: Source
+    from_us: int
+    to_us: int
+    as_recorded: bool
+
+
+def load(view: View, requests: Sequence[Request], count: int) -> list[tuple[list[Reading], int]]:
+    """Returns the readings that a new `Scanner` needs for each request, and the end of its period.
+
+    That end is earlier if a source has more than about `count` readings.
+    """
+    lookups = [Lookup(source, *it[1:]) for it in requests for source in it.inputs.sources]
+    earlier = iter(nearest(view, [it._replace(from_us=0, to_us=it[1]) for it in lookups], -2))
+    within, missing, result = iter(nearest(view, lookups, count + 1)), _missing(view, lookups), []
+    for inputs, _, wanted_us, _ in requests:
+        readings, to_us = [*_marks(view, inputs, missing)], wanted_us
+        for source in inputs.sources:
+            rows = next(within)
+            if len(rows) > count:
+                to_us = min(to_us, rows[count][0] + 1)
+            rows = next(earlier) + rows
+            for lost_from_us, lost_to_us, _ in source.lost:
+                rows = [it for it in rows if not lost_from_us <= it[0] < lost_to_us]
+            readings += rows
+        result.append((sorted((it for it in readings if it[0] < to_us), key=_TIME), to_us))
+    return result
+
+
+def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iterator[Reading]:
+    """Yields the readings that nobody wrote."""
+    if not inputs.condition.needs_values and inputs.created_us < inputs.end_us:
+        yield inputs.created_us, LIFE, True, inputs.created_height
+    yield inputs.end_us, LIFE, False, 0
+    doubts = [(0, inputs.doubt_us, inputs.doubt)] if inputs.doubt else []
+    for source in inputs.sources:
+        doubts += [(*it, "samples are missing") for it in missing.get(source.twin_id, ())]
+        for from_us, _, reason in source.lost:
+            yield from_us, source.column, Unreadable(State.UNKNOWN, reason), 0
+        if not is_series(source.key):
+            yield from _first_value(view, inputs, source)
+        elif inputs.doubt == PRUNED and source.key in inputs.condition.paths:
+            yield -1, source.column, Unreadable(State.UNKNOWN, PRUNED), 0
+    for time_us in {end_us for it in doubts for end_us in it[:2]}:
+        yield time_us, DOUBT, next((it[2] for it in doubts if it[0] <= time_us < it[1]), ""), 0
+
+
+def _first_value(view: View, inputs: Inputs, source: Source) -> Iterator[Reading]:
+    """History that is older than its twin was imported, and gets each property's first value."""
+    query = f"{CHANGES} ORDER BY time_us, version LIMIT 1"
+    for row in all_rows(view.connection, query, source.twin_id, source.key, view.height):
+        if row[0] >= inputs.created_us:
+            yield -1, source.column, reading_of(source, row)[2], 0
+            yield inputs.created_us, source.column, MISSING, 0
+
+
+def _missing(view: View, lookups: Sequence[Lookup]) -> dict[str, list[Period]]:
+    """Returns, by twin, the periods whose private samples have not arrived."""
+    result = defaultdict[str, list[Period]](list)
+    if series := {it.source.bound for it in lookups if it.source.bound}:
+        period = Period(min(it.from_us for it in lookups), max(it.to_us for it in lookups))
+        for gap, twin_ids in gaps.of_fleet(view, series, period).items():
+            for twin_id in twin_ids if gap.kind is GapKind.MISSING else ():
+                result[twin_id].append(Period(gap.from_us, gap.to_us))
+    return result
+
+
+def reading_of(source: Source, row: Sequence[Any]) -> Reading:
+    """Returns a row of `CHANGES`, or one of a sample, which has its number instead of `removed`."""
+    time_us, height, version, number, json = row
+    value: object
+    if source.key.startswith(SERIES_PREFIX):
+        value = _TOO_LARGE if json == "" else sample_of(number, json)
+    elif number or source.key.startswith(RELATIONSHIP_PREFIX):
+        value = MISSING if number else True
+    elif json is None:
+        value = Unreadable(State.UNKNOWN, PRUNED)
+    else:
+        value = value_of(json) if json else _TOO_LARGE
+    return source.reading(min(max(time_us, 0), CALENDAR_END_US), value, height, version)
+
+
+def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Reading]]:
+    """Returns at least the first readings of each period, in order, and no time only in part.
+
+    With a negative `count`, they are those of the last times.
+    """
+    rows = [_public(view, it, count) if it.from_us < it.to_us else [] for it in lookups]
+    groups = defaultdict[tuple[int, bool], dict[int, tuple[Bound, int, int]]](dict)
+    for index, (source, from_us, to_us, as_recorded) in enumerate(lookups):
+        if source.bound and source.bound.readable and from_us < to_us:
+            day = (from_us if count > 0 else to_us) // DAY_US
+            groups[day, as_recorded][index] = source.bound, from_us, to_us
+    for (_, as_recorded), wanted in groups.items():
+        for index, private in _private(view, wanted, count, as_recorded):
+            rows[index] += private
+    return [
+        [reading_of(it.source, row) for row in sorted(own, key=itemgetter(0, 2))]
+        for it, own in zip(lookups, rows, strict=True)
+    ]
+
+
+def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
+    source, from_us, to_us, _ = lookup
+    query, key = CHANGES, [source.twin_id, source.key, view.height]
+    if is_series(source.key):
+        ids = "SELECT series_id FROM series_ids WHERE twin_id = ? AND series = ?"
+        name = source.key.removeprefix(SERIES_PREFIX)
+        if not (known := all_rows(view.connection, ids, source.twin_id, name)):
+            return []
+        query, key = _samples(view, lookup, name, count), [known[0][0], view.height]
+    query += " AND time_us >= ? AND time_us < ? ORDER BY time_us"
+
+    def rows(start_us: int, end_us: int, rest: str) -> list[Any]:
+        # A property may state a time before 1970.
+        return all_rows(view.connection, f"{query} {rest}", *key, start_us or -END_US, end_us)
+
+    def ties(time_us: int) -> list[Any]:
+        if not is_series(source.key):
+            return rows(time_us, time_us + 1, "DESC, version DESC LIMIT 1")
+        tied = rows(time_us, time_us + 1, f"LIMIT {_TIES_MAX}")
+        return tied if len(tied) < _TIES_MAX else [(*tied[0][:3], None, "")]
+
+    if count > 0:
+        result = rows(from_us, to_us, f"LIMIT {count}")
+        return result if len(result) < count else result + ties(result[-1][0])  # twice is as once
+    result = []
+    for _ in range(-count):
+        if last := rows(from_us, to_us, "DESC LIMIT 1"):
+            result += ties(to_us := last[0][0])
+    return result
+
+
+def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
+    """Returns the query for a series' samples up to a height."""
+    take, period = Take.FIRST if count > 0 else Take.LAST, (lookup.from_us, lookup.to_us)
+    need = Need(lookup.source.twin_id, period, take, abs(count), name, height=view.height)
+    table, height = table_for(view, [need]).name, 0 if lookup.as_recorded else view.height
+    if sample_values.corrected_height(view) > height:
+        value = ", ".join(
+            f"CASE WHEN r.series_id IS NULL THEN s.{it} ELSE r.{it} END AS {it}"
+            for it in ("type", "number", "json")
+        )
+        table = f"""(SELECT s.series_id, s.time_us, s.height, s.version, {value} FROM {table} s
+            LEFT JOIN replaced_samples r ON r.series_id = s.series_id AND r.time_us = s.time_us
+            AND r.version = s.version AND r.position = s.position AND r.corrected_height > {height}
+            AND (r.since_version = r.version OR r.since_height <= {height})) earlier"""
+    return f"""SELECT time_us, height, version, number, {_JSON} FROM {table}
+        WHERE series_id = ? AND height <= ? AND coalesce(type, '') != '{schema.WITHDRAWN}'"""
+
+
+def _private(
+    view: View, wanted: dict[int, tuple[Bound, int, int]], count: int, as_recorded: bool
+) -> Iterator[tuple[int, list[Any]]]:
+    """Looks ever further from one end of each period, so a few samples cost no whole history."""
+    lake, reach_us = view.lake, _FIRST_REACH_US
+    series, starts, ends = zip(*wanted.values(), strict=True)
+    days = lake.days(slots_of(series), min(starts), max(ends))
+    first_us, last_us = days.start * DAY_US, days.stop * DAY_US
+    periods = {at: (max(it[1], first_us), min(it[2], last_us)) for at, it in wanted.items()}
+    while periods and days:
+        near = {
+            at: (start, min(end, start + reach_us))
+            if count > 0
+            else (max(start, end - reach_us), end)
+            for at, (start, end) in periods.items()
+        }
+        starts, ends = zip(*near.values(), strict=True)
+        slots = {*slots_of(wanted[at][0] for at in near)}
+        table = lake.samples(
+            slots, min(starts), max(ends), height=view.height, as_recorded=as_recorded
+        )
+        listed = ",".join(f"({at},{wanted[at][0].number},{a},{b})" for at, (a, b) in near.items())
+        query = f"""SELECT lookup, {PRIVATE_COLUMNS} FROM {table}
+            JOIN (VALUES {listed}) w(lookup, series, from_us, to_us)
+            ON slot >> {SERIES_SHIFT} = series AND time_us >= from_us AND time_us < to_us
+            QUALIFY {"rank" if count > 0 else "dense_rank"}() OVER (PARTITION BY lookup
+                ORDER BY time_us {"ASC" if count > 0 else "DESC"}) <= {abs(count)}"""
+        rows = defaultdict[int, list[Any]](list)
+        for row in lake.rows(query):
+            rows[row[0]].append(row[1:])
+        for at, period in near.items():
+            enough = rows[at] if count > 0 else {*map(_TIME, rows[at])}
+            if period == periods[at] or len(enough) >= abs(count):
+                del periods[at]
+                yield at, rows[at]
+        reach_us *= _WIDENING

@@ -1,0 +1,65 @@
+"""The changes of a store that no scan makes: for an erasure, a first correction or a recovery."""
+
+from typing import Final
+
+from sqlalchemy import Connection, delete, insert, select, true, update
+
+from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.sources import block_time_us, inputs_of
+from twinledger.mirror.episodes.tracks import Track, condition_of
+from twinledger.mirror.reading.view import View
+
+STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
+
+
+def erase(track: Track, from_us: int, to_us: int, store: Connection) -> None:
+    """Deletes all that rests on the private samples of a period."""
+    pieces, episodes, alarms = *STRETCHES, episode_schema.alarms
+    key = {"twin_id": track.twin_id, "rule": track.rule}
+    rests = (
+        episodes.c.basis_us < to_us,
+        episodes.c.end_us.is_(None) | (episodes.c.end_us > from_us),
+    )
+    query = select(episodes.c.as_recorded, episodes.c.start_us, episodes.c.end_us)
+    for as_recorded, start_us, end_us in store.execute(query.filter_by(**key).where(*rests)).all():
+        for table in (pieces, episodes):
+            within = table.c.start_us.between(start_us, (end_us or END_US) - 1)
+            store.execute(delete(table).filter_by(**key, as_recorded=as_recorded).where(within))
+        track.outdate(start_us, end_us or END_US)
+    track.prefixes.clear()
+    is_erased = alarms.c.basis_us < to_us, alarms.c.to_us > from_us
+    store.execute(delete(alarms).filter_by(**key).where(*is_erased))
+
+
+def erase_former(view: View, store: Connection) -> None:
+    """Deletes those alarms of replaced versions that rest on samples which the mirror has lost."""
+    alarms = episode_schema.alarms
+    query = """SELECT twin_id, rule, rule_version FROM episode_alarms
+        EXCEPT SELECT twin_id, rule, rule_version FROM episode_tracks"""
+    for twin_id, rule, version in bulk.all_rows(store, query):
+        own = delete(alarms).filter_by(twin_id=twin_id, rule=rule, rule_version=version)
+        for source in inputs_of(view, condition_of(view, rule, version), twin_id).sources:
+            for from_us, to_us, _ in source.lost:
+                store.execute(own.where(alarms.c.basis_us < to_us, alarms.c.to_us > from_us))
+
+
+def copy_layer(track: Track, store: Connection) -> None:
+    """Stores a track's stretches once more, as the recorded ones."""
+    for table in STRETCHES:
+        query = select(*(true() if it.name == "as_recorded" else it for it in table.c))
+        query = query.where(table.c.twin_id == track.twin_id, table.c.rule == track.rule)
+        store.execute(insert(table).from_select([*table.c], query))
+
+
+def forget_cut(view: View, store: Connection) -> None:
+    """Keeps only the alarms without firings whose blocks are left, and has them settled again."""
+    alarms = episode_schema.alarms
+    for height, time_us in store.execute(
+        select(alarms.c.height, alarms.c.block_time_us).distinct()
+    ).all():
+        if block_time_us(view, height) != time_us:
+            store.execute(delete(alarms).filter_by(height=height))
+    store.execute(delete(episode_schema.firings))
+    store.execute(delete(alarms).where(alarms.c.firings > 0))
+    store.execute(update(alarms).values(wake_us=0, closed_version=None, corrected_height=0))

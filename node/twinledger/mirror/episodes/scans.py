@@ -1,0 +1,121 @@
+"""Scans what is new: at once if it follows a track's last reading, and else from the backlog."""
+
+import time
+from collections.abc import Iterator, Sequence
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.episodes import readings
+from twinledger.mirror.episodes.pieces import END_US, Piece, State
+from twinledger.mirror.episodes.readings import Lookup, Request
+from twinledger.mirror.episodes.roster import Roster
+from twinledger.mirror.episodes.scanner import Reading, Scanner
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.tracks import Stale, Track
+from twinledger.mirror.reading.view import View
+
+READINGS_MAX = 40_000
+"""The readings that one turn loads for all its tracks."""
+WORK_MAX = 300_000
+"""The work of one scan. A step of an expression is 1."""
+_TIME: Final = itemgetter(0)
+_AT_REST: Final = ("", State.ARMED)
+
+
+class Scan(NamedTuple):
+    """The new pieces of a period."""
+
+    track: Track
+    as_recorded: bool
+    from_us: int
+    to_us: int
+    pieces: list[Piece]
+
+
+def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list[Scan]:
+    """Takes a track's new readings, or only the passing of time. Most change nothing."""
+    new.sort(key=_TIME)
+    is_overdue = track.idle_wake_us <= now_us and not new
+    if (
+        is_overdue
+        or len(track.scanners) <= track.is_corrected
+        or any(new and new[0][0] <= it.time_us for it in track.scanners.values())
+    ):
+        put_off(roster, track, new)
+        return []
+    result = []
+    for as_recorded, scanner in [*track.scanners.items()]:
+        from_us, state = min(new[0][0] if new else END_US, scanner.wake_us), scanner.outcome[0]
+        if not new and from_us > now_us:
+            continue
+        pieces, to_us = scanner.scan(new, from_us, END_US, now_us, WORK_MAX)
+        if to_us < END_US:
+            track.postpone(Stale(as_recorded, "", to_us, END_US))
+            roster.touch(track)
+        spans = [(it.start_us, it.end_us, it.state) for it in pieces]
+        if state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
+            result.append(Scan(track, as_recorded, from_us, to_us, pieces))
+    return result
+
+
+def put_off(roster: Roster, track: Track, new: list[Reading]) -> None:
+    """Adds the times of new readings to a track's backlog."""
+    spans: dict[str, list[list[int]]] = {}
+    for time_us, column, _, _ in sorted(new, key=_TIME):
+        own = spans.setdefault(column, [[time_us, time_us]])
+        if time_us - own[-1][1] > HOUR_US:
+            own.append([time_us, time_us])
+        own[-1][1] = time_us + 1
+    periods = [(column, start, end) for column, own in spans.items() for start, end in own]
+    if not new:
+        periods = [("", track.wake_us, END_US)]
+        track.scanners.clear()
+        track.idle_wake_us = END_US
+    track.retry_us = 0
+    track.postpone(*(Stale(layer, *it) for it in periods for layer in track.layers))
+    roster.touch(track)
+
+
+def work_off(
+    view: View, store: Connection, tracks: Sequence[Track], now_us: int, until_s: float
+) -> Iterator[Scan]:
+    """Scans the most recent period in the backlog of some tracks, as far as the time allows."""
+    _find_ends(view, tracks)
+    chosen = list[tuple[Track, Stale, Request]]()
+    for track in tracks:
+        for stale in {it.as_recorded: it for it in track.backlog}.values():
+            period = Layer(store, track, stale.as_recorded).widened(stale.from_us, stale.to_us)
+            chosen.append((track, stale, Request(track.inputs, *period, stale.as_recorded)))
+    if not chosen:
+        return
+    count = max(READINGS_MAX // sum(len(it[0].inputs.sources) or 1 for it in chosen), 1)
+    loaded = readings.load(view, [it[2] for it in chosen], count)
+    for (track, stale, request), (own, end_us) in zip(chosen, loaded, strict=True):
+        layer, scanner = stale.as_recorded, Scanner(track.inputs.condition)
+        scanner.private = tuple(it.column for it in track.inputs.sources if it.bound)
+        pieces, to_us = scanner.scan(own, request.from_us, end_us, now_us, WORK_MAX)
+        track.note_scanned(layer, request.from_us, to_us, request.to_us)
+        if to_us == END_US:
+            track.scanners[layer] = scanner
+        yield Scan(track, layer, request.from_us, to_us, pieces)
+        if time.monotonic() > until_s:
+            return
+
+
+def _find_ends(view: View, tracks: Sequence[Track]) -> None:
+    """Makes each period of a column reach that column's next reading, until which a value holds."""
+    wanted = [
+        (track, it, Lookup(source, it.to_us, END_US, it.as_recorded))
+        for track in tracks
+        for it in track.backlog
+        for source in track.inputs.sources
+        if source.column == it.column
+    ]
+    following = readings.nearest(view, [it[2] for it in wanted], 1)
+    for track in tracks:
+        track.backlog = [it for it in track.backlog if not it.column]
+    for (track, stale, _), later in zip(wanted, following, strict=True):
+        track.postpone(stale._replace(column="", to_us=later[0][0] + 1 if later else END_US))

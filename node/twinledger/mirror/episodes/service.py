@@ -1,0 +1,113 @@
+"""Runs both keepers in a thread of the mirror. No failure of theirs ends it."""
+
+import asyncio
+import logging
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from typing import Final, NoReturn
+
+from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
+from twinledger.ledger.errors import Code, as_ledger_error
+from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.names import IdentityName, member_of
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.episodes.keeper import Keeper, Write
+from twinledger.mirror.episodes.stores import write_private
+from twinledger.mirror.lake.engine import missing_library
+from twinledger.mirror.lake.snapshot import Lake
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import LakeAccess, View
+
+_REST_SECONDS: Final = 0.2
+_IDLE_SECONDS: Final = 2.0
+_RETRY_SECONDS_MAX: Final = 30.0
+
+_logger = logging.getLogger(__name__)
+
+
+class Keepers:
+    """The public and the private keeper of one mirror."""
+
+    def __init__(
+        self, database: Database, lake: Lake, identity: IdentityName, write: Write
+    ) -> None:
+        """`identity` is the mirror's own, and `write` is for its database."""
+        self._database, self._lake, self._identity = database, lake, identity
+        private = Keeper(partial(write_private, lake.folder.parent), is_private=True)
+        self.both = Keeper(write, is_private=False), private
+
+    def step(self, keeper: Keeper, now_us: int, heard_us: int = 0, *, lags: bool = False) -> bool:
+        """Returns whether it has more work. While the mirror `lags`, only blocks tell the time."""
+        lake = self._lake
+        with self._database.reading(None) as connection, ExitStack() as stack:
+            access = LakeAccess(
+                member_of(self._identity),
+                lambda it: stack.enter_context(lake.snapshot(connection, it.visibility.time_us)),
+                not missing_library(),
+                lake.folder.parent,
+            )
+            view = View.open(connection, self._identity, now_us, access)
+            return keeper.step(view, 0 if lags else now_us, heard_us)
+
+
+async def keep_episodes(mirror: Mirror) -> NoReturn:
+    """Runs until it is cancelled."""
+    follower, problems = mirror.follower, dict[Keeper, str]()
+    write = follower.store.store_episodes
+    keepers = Keepers(mirror.database, follower.lake, follower.identity, write)
+    with ThreadPoolExecutor(1, thread_name_prefix="episodes") as thread:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(_keep(mirror, keepers, keepers.both[1], thread, problems))
+            await _keep(mirror, keepers, keepers.both[0], thread, problems)
+
+
+async def _keep(
+    mirror: Mirror,
+    keepers: Keepers,
+    keeper: Keeper,
+    thread: ThreadPoolExecutor,
+    problems: dict[Keeper, str],
+) -> NoReturn:
+    follower, heard_us, retry_s = mirror.follower, None, _REST_SECONDS
+    while True:
+        await follower.tracker.wait_beyond(-1)
+        progress, lake_height, began_s = (
+            follower.progress,
+            follower.lake.head.height,
+            time.monotonic(),
+        )
+        is_in_touch = progress.caught_up and progress.node and not progress.error
+        heard_us = (heard_us or mirror.now_us()) if is_in_touch else None
+        try:
+            now_us, lags = mirror.now_us(), bool(progress.lag or not is_in_touch)
+            step = thread.submit(keepers.step, keeper, now_us, heard_us or now_us, lags=lags)
+            has_more, error = await asyncio.wrap_future(step), keeper.problem
+            rest_s, retry_s = (time.monotonic() - began_s) / 4, _REST_SECONDS
+        except Exception as raised:  # noqa: BLE001 - it is reported, and tried again
+            end_if_cancelled()
+            has_more, error = True, as_ledger_error(raised)
+            rest_s = retry_s = min(2 * retry_s, _RETRY_SECONDS_MAX)
+        earlier = problems.pop(keeper, None)
+        if error and error.code is not Code.MIRROR_NOT_READY and not follower.progress.error:
+            problems[keeper] = f"Cannot check alarms against the readings: {error.summary}"
+            if problems[keeper] != earlier:
+                cause = error.__cause__ if error.code is Code.INTERNAL else None
+                _logger.warning("%s", problems[keeper], exc_info=cause)
+        follower.tracker.note_episodes(next(iter(problems.values()), None))
+        await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
+        if not has_more:
+            waits = [follower.tracker.wait_for_other(progress.height)]
+            if keeper is keepers.both[1]:
+                waits.append(follower.lake.wait_for_height(lake_height + 1))
+            tasks, seconds = (
+                [*map(asyncio.create_task, waits)],
+                (keeper.wake_us - mirror.now_us()) / SECOND_US,
+            )
+            try:
+                await asyncio.wait(
+                    tasks, timeout=min(seconds, _IDLE_SECONDS), return_when=asyncio.FIRST_COMPLETED
+                )
+            finally:
+                await cancel_and_wait(*tasks)

@@ -1,0 +1,116 @@
+"""Replaces the pieces of a period, and with them the episodes that touch it."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+import json
+from copy import copy
+from dataclasses import dataclass, fields, replace
+from operator import attrgetter
+from typing import Any, Final
+
+from sqlalchemy import Connection, Table
+
+from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes import pieces
+from twinledger.mirror.episodes.pieces import END_US, Episode, Piece, State, episodes_of, joined
+from twinledger.mirror.episodes.tracks import Track
+
+OF_LAYER: Final = "twin_id = ? AND rule = ? AND as_recorded = ?"
+_FIGURES: Final = attrgetter(*(it.name for it in fields(Piece)[2:]))
+
+
+@dataclass(frozen=True, slots=True)
+class Layer:
+    """A track's stored stretches, by the corrected samples or as those were recorded."""
+
+    store: Connection
+    track: Track
+    as_recorded: bool = False
+
+    @property
+    def key(self) -> tuple[str, str, bool]:
+        """The parameters of `OF_LAYER`."""
+        return self.track.twin_id, self.track.rule, self.as_recorded
+
+    def episodes(self, from_us: int, to_us: int) -> list[Episode]:
+        """Returns the episodes and unchecked stretches that have a part of a period."""
+        every = map(episode_of, self._rows("episodes", from_us, to_us))
+        return [it for it in every if it.overlaps(from_us, to_us)]
+
+    def widened(self, from_us: int, to_us: int) -> tuple[int, int]:
+        """Returns a period that cuts no piece's figures apart."""
+        for it in self._pieces(from_us, from_us + 1):
+            from_us = it.start_us if it.moment_us >= from_us else from_us
+        for it in self._pieces(to_us - 1, to_us):
+            to_us = it.end_us if it.moments else to_us
+        return from_us, to_us
+
+    def splice(self, from_us: int, to_us: int, new: list[Piece]) -> tuple[int, int]:
+        """Stores the pieces of a period. Returns the period of the episodes that it has remade."""
+        first_us, last_us = from_us, to_us
+        for each in self.episodes(from_us - 1, to_us + 1):
+            first_us, last_us = min(first_us, each.start_us), max(last_us, each.to_us)
+        for each in self.episodes(last_us, last_us + 1) if to_us < last_us < END_US else ():
+            last_us = each.to_us  # a dropout may now join it to an earlier one
+        prefix = self.track.prefixes.pop(self.as_recorded, None)
+        kept = (
+            [prefix] if prefix and prefix.start_us == first_us and prefix.end_us < from_us else []
+        )
+        old = self._pieces(kept[0].end_us if kept else first_us - 1, last_us)
+        old = [it for it in old if it.end_us > first_us or it.state == State.ARMED]
+        left = [replace(it, end_us=min(it.end_us, from_us)) for it in old if it.start_us < from_us]
+        right = [
+            it
+            if it.start_us >= to_us
+            else Piece(to_us, it.end_us, it.state, it.reason, it.basis_us)
+            for it in old
+            if it.end_us > to_us
+        ]
+        every = _coalesced([*left, *new, *right])
+        self._replace(episode_schema.pieces, [*map(_row, old)], [*map(_row, every)])
+        episodes = [*episodes_of(self.track.inputs.condition, kept + every)]
+        self._replace(episode_schema.episodes, self.episodes(first_us, last_us), episodes)
+        if last_us == END_US and not self.track.inputs.condition.silent:
+            for summed in joined(kept + every[:-2])[-1:]:
+                self.track.prefixes[self.as_recorded] = summed
+        return min([first_us, *(it.start_us for it in episodes[:1])]), last_us
+
+    def _pieces(self, from_us: int, to_us: int) -> list[Piece]:
+        rows = self._rows("episode_pieces", from_us, to_us)
+        return [Piece(it[3], it[4], *json.loads(it[5])) for it in rows if it[4] > from_us]
+
+    def _rows(self, table: str, from_us: int, to_us: int) -> list[Any]:
+        query = f"""SELECT * FROM {table} WHERE {OF_LAYER}
+            AND start_us < ? AND start_us >= coalesce(
+            (SELECT max(start_us) FROM {table} WHERE {OF_LAYER} AND start_us <= ?), 0)
+            ORDER BY start_us"""
+        return bulk.all_rows(self.store, query, *self.key, to_us, *self.key, from_us)
+
+    def _replace(self, table: Table, old: list[Any], new: list[Any]) -> None:
+        gone = {it[0] for it in old} - {it[0] for it in new}
+        bulk.delete(self.store, table, [(*self.key, it) for it in gone])
+        bulk.upsert(self.store, table, [(*self.key, *it) for it in {*new} - {*old}])
+
+
+def episode_of(row: Any) -> Episode:
+    """Returns a row of `episodes`."""
+    it = Episode(*row[3:])
+    return it._replace(confirmed=bool(it.confirmed), lasted=bool(it.lasted))
+
+
+def _row(piece: Piece) -> tuple[int, int, str]:
+    return piece.start_us, piece.end_us, json.dumps(_FIGURES(piece), separators=(",", ":"))
+
+
+def _coalesced(every: list[Piece]) -> list[Piece]:
+    result: list[Piece] = []
+    for each in every:
+        last = result[-1] if result and result[-1].state == each.state else None
+        if (
+            last
+            and last.is_continued_by(each)
+            and last.moments + each.moments <= pieces.MOMENTS_MAX
+        ):
+            last.extend(each)
+        else:
+            result.append(copy(each))
+    return result

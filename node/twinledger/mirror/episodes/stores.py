@@ -1,0 +1,98 @@
+"""The two sets of tables: the database's, and a private file for all that rests on private samples.
+
+The file overwrites what it deletes, and keeps no log, so an erasure leaves nothing in it.
+"""
+
+import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache, partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, Engine, NullPool, create_engine
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import episode_schema
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.lake.manifest import lake_errors
+from twinledger.mirror.reading.view import View
+
+FILE_NAME: Final = "private-episodes.sqlite"
+_VERSION: Final = 1
+_WAIT_S: Final = 15
+
+
+class Head(NamedTuple):
+    """How far a set of tables has come.
+
+    Attributes:
+        height: The last block that was taken in. What it left to do is `unchecked`.
+        time_us: The clock at the last step. No open alarm has a later `known_us`.
+        sequence: That of the last change of an alarm.
+        unchecked: The twins that wait for their tracks, and the tracks with a backlog.
+    """
+
+    height: int = 0
+    block_hash: str = ""
+    time_us: int = 0
+    lake_version: int = 0
+    sequence: int = 0
+    unchecked: int = 0
+
+    def is_on_chain(self, database: Connection) -> bool:
+        """Returns whether a snapshot has its block. After a recovery it may not."""
+        query = "SELECT 1 FROM blocks WHERE height = ? AND hash = ?"
+        return bool(all_rows(database, query, self.height, self.block_hash))
+
+
+def read_head(store: Connection) -> Head:
+    """Returns how far some tables have come; all zeros before their first step."""
+    rows = all_rows(store, "SELECT * FROM episode_head")
+    return Head(*rows[0]) if rows else Head()
+
+
+@contextmanager
+def private_store(view: View) -> Iterator[Connection | None]:
+    """Yields a snapshot of the private tables, with no regard to rights; None without any.
+
+    It may be a little ahead of the view. Its writer waits for it, so keep it short.
+    """
+    folder = view.lake_access.mirror_folder if view.lake_access else None
+    if folder is None or not view.has_private_series or not (folder / FILE_NAME).exists():
+        yield None
+        return
+    with _transaction(folder / FILE_NAME, "BEGIN") as (connection, version):
+        yield connection if version else None
+
+
+def write_private(folder: Path, store: Callable[[Connection], None]) -> None:
+    """Runs one transaction on the private tables of a mirror's folder, which it may create."""
+    path = folder / FILE_NAME
+    with lake_errors(path):
+        if not path.exists():
+            path.touch(mode=0o600)
+    with _transaction(path, "BEGIN IMMEDIATE") as (connection, version):
+        if not version:
+            episode_schema.metadata.create_all(connection, checkfirst=False)
+            connection.exec_driver_sql(f"PRAGMA user_version = {_VERSION}")
+        store(connection)
+
+
+@contextmanager
+def _transaction(path: Path, begin: str) -> Iterator[tuple[Connection, int]]:
+    with typed_errors(str(path)), _engine(path).begin() as connection:
+        for statement in ("PRAGMA secure_delete = ON", "PRAGMA temp_store = MEMORY", begin):
+            all_rows(connection, statement)
+        ((version,),) = all_rows(connection, "PRAGMA user_version")
+        if version > _VERSION:
+            raise LedgerError(Code.DATABASE_NEWER, f"{path} has tables of version {version}")
+        yield connection, version
+
+
+@lru_cache(4)
+def _engine(path: Path) -> Engine:
+    address = f"{path.absolute().as_uri()}?mode=rw"
+    connect = partial(sqlite3.connect, address, uri=True, timeout=_WAIT_S, isolation_level=None)
+    return create_engine("sqlite://", creator=connect, poolclass=NullPool, hide_parameters=True)

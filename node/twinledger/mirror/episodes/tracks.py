@@ -1,0 +1,142 @@
+"""A track: one `when` and one twin, with the periods that are still to be scanned."""
+
+import json
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Any, Final, NamedTuple, Self
+
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.episodes.conditions import Condition
+from twinledger.mirror.episodes.pieces import END_US, Piece
+from twinledger.mirror.episodes.scanner import Scanner
+from twinledger.mirror.episodes.sources import Inputs
+from twinledger.mirror.reading.causes.explaining import definitions
+from twinledger.mirror.reading.view import View
+from twinledger.twins.rules.records import version_name
+
+_BACKLOG_MAX: Final = 64
+
+
+class Stale(NamedTuple):
+    """A period whose episodes may be outdated. With a column, it reaches to its next reading."""
+
+    as_recorded: bool
+    column: str
+    from_us: int
+    to_us: int
+
+
+@dataclass(slots=True, eq=False)
+class Track:
+    """The first attributes are its row.
+
+    Attributes:
+        since_height: From which block the version binds the twin. Earlier readings have episodes,
+            but raise no alarm.
+        until_height: The block that ended that; 0 until then.
+        judged_version: The rule's events up to this version of the twin are in `episode_firings`.
+        is_corrected: Whether it also keeps the episodes of the samples as they were recorded.
+        sources: The `signature` of the inputs from which its episodes were made.
+        backlog: In its row it is JSON, and empty if there is none.
+        scanners: By `as_recorded`, those that stand at the last reading.
+        idle_wake_us: When a scanner that was given up would have woken.
+        prefixes: The sum of the first pieces of an episode that goes on, by `as_recorded`.
+        retry_us: Until when it rests, because old samples could not be read.
+    """
+
+    twin_id: str
+    rule: str
+    rule_version: int
+    since_height: int
+    until_height: int = 0
+    judged_version: int = 0
+    is_corrected: bool = False
+    peak_path: str = ""
+    unit: str = ""
+    sources: str = ""
+    backlog: list[Stale] = field(default_factory=list)
+    inputs: Inputs = field(init=False)
+    scanners: dict[bool, Scanner] = field(default_factory=dict)
+    idle_wake_us: int = END_US
+    prefixes: dict[bool, Piece] = field(default_factory=dict)
+    retry_us: int = 0
+    last_turns: int = 0
+    """How often it has kept another version waiting."""
+
+    @classmethod
+    def of_row(cls, row: Values) -> Self:
+        """Returns a stored track, without its inputs."""
+        track = cls(*row[:-1])
+        track.is_corrected = bool(track.is_corrected)
+        track.backlog = [*map(Stale._make, json.loads(row[-1] or "[]"))]
+        return track
+
+    def row(self) -> Values:
+        """Returns its row."""
+        return (
+            *(self.twin_id, self.rule, self.rule_version, self.since_height, self.until_height),
+            *(self.judged_version, self.is_corrected, self.peak_path, self.unit, self.sources),
+            json.dumps(self.backlog) if self.backlog else "",
+        )
+
+    @property
+    def layers(self) -> tuple[bool, ...]:
+        """The values of `as_recorded` that its episodes have."""
+        return (False, True) if self.is_corrected else (False,)
+
+    def is_stale(self, from_us: int, to_us: int) -> bool:
+        """Returns whether its backlog may change a period."""
+        return any(
+            it.from_us <= to_us and (it.column or from_us <= it.to_us) for it in self.backlog
+        )
+
+    def outdate(self, from_us: int, to_us: int, column: str = "") -> None:
+        """Has a period scanned again."""
+        self.retry_us = 0
+        self.postpone(*(Stale(it, column, from_us, to_us) for it in self.layers))
+
+    def postpone(self, *periods: Stale) -> None:
+        """Adds to the backlog. Of too many periods, the nearest become one."""
+        every, slack_us = sorted([*self.backlog, *periods]), 0
+        if len(every) > _BACKLOG_MAX:
+            distances = sorted(b.from_us - a.to_us for a, b in pairwise(every) if a[:2] == b[:2])
+            slack_us = max([0, *distances[: len(every) - _BACKLOG_MAX]]) + 1
+        result: list[Stale] = []
+        for it in every:
+            if result and result[-1][:2] == it[:2] and it.from_us < result[-1].to_us + slack_us:
+                result[-1] = result[-1]._replace(to_us=max(result[-1].to_us, it.to_us))
+            else:
+                result.append(it)
+        self.backlog = result
+        for it in periods:
+            scanner = self.scanners.get(it.as_recorded)
+            if scanner and (it.column or it.to_us > scanner.time_us):
+                self.idle_wake_us = self.wake_us
+                del self.scanners[it.as_recorded]
+
+    def note_scanned(self, as_recorded: bool, from_us: int, to_us: int, wanted_us: int) -> None:
+        """Takes a period out of the backlog. The scan was meant to reach `wanted_us`."""
+        own = [it for it in self.backlog if it.as_recorded == as_recorded]
+        self.backlog = [it for it in self.backlog if it.as_recorded != as_recorded]
+        self.backlog += [
+            it._replace(to_us=min(it.to_us, from_us)) for it in own if it.from_us < from_us
+        ]
+        self.postpone(*[Stale(as_recorded, "", to_us, wanted_us)] * (to_us < wanted_us))
+
+    @property
+    def wake_us(self) -> int:
+        """When the passing of time alone may change its episodes."""
+        return min([self.idle_wake_us, *(it.wake_us for it in self.scanners.values())])
+
+
+def signature(inputs: Inputs) -> dict[str, Any]:
+    """Returns, as JSON values, all besides readings on which a twin's episodes depend."""
+    eras = [[it.column, [era.version for era in it.eras]] for it in inputs.sources]
+    lost = [[*period, it.column] for it in inputs.sources for period in it.lost]
+    return {"columns": eras, "doubt_us": inputs.doubt_us, "end_us": inputs.end_us, "lost": lost}
+
+
+def condition_of(view: View, rule: str, version: int) -> Condition:
+    """Returns the condition of a version, which is decoded once for a view."""
+    name = version_name(rule, version)
+    return view.once((Condition, name), lambda: Condition(definitions(view)(name)))

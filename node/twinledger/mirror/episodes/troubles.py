@@ -1,0 +1,96 @@
+"""Opens `rule-failed` for a rule that cannot be evaluated, cannot act, or has skipped a twin.
+
+A rule and twin have one such alarm of each kind, which every further failure renews.
+"""
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
+from twinledger.mirror.episodes.pieces import GAP_US, State
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.tracks import Track, condition_of
+from twinledger.mirror.reading.view import View
+from twinledger.twins.rules.deciding import NOTICE_FAILED
+from twinledger.twins.rules.definitions import RuleKind
+
+_JUDGED_HERE: Final = "it is not known for how long"
+"""Ends the ledger's failures about late and corrected samples, which episodes settle."""
+
+
+def failures_in(view: View, after_height: int) -> list[Any]:
+    """Returns the failures and the parts of recalls after a height, with their last blocks."""
+    query = """SELECT twin_id, rule, version, related_id IS NOT NULL, code,
+        CASE WHEN related_id IS NULL THEN detail END, max(height) FROM firings
+        WHERE height > ? AND height <= ? AND (failed OR related_id IS NOT NULL)
+        GROUP BY 1, 2, 3, 4, 5, 6 ORDER BY 7"""
+    return all_rows(view.connection, query, after_height, view.height)
+
+
+def failures_so_far(view: View) -> list[Any]:
+    """Returns the same for all blocks, as far as the versions are still accepted or followed."""
+    query = """SELECT rule, version FROM rule_acceptances
+        UNION SELECT rule, version FROM followed_rules"""
+    versions = {*all_rows(view.connection, query)}
+    return [it for it in failures_in(view, 0) if it[1:3] in versions]
+
+
+def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
+    """Takes rows of `failures_in`."""
+    view = table.view
+    for twin_id, rule, version, is_part, code, detail, height in failures:
+        if is_part:
+            _note_recall(table, twin_id, rule, height)
+            continue
+        condition, text = condition_of(view, rule, version), detail or ""
+        is_dropout = condition.has_samples and "cannot take" in text and "null" in text
+        is_judged = condition.rule.kind is RuleKind.WHEN and bool(condition.names)
+        if is_judged and (is_dropout or text.endswith(_JUDGED_HERE)):
+            continue
+        notice = """SELECT 1 FROM alarm_counts
+            WHERE twin_id = ? AND name = ? AND rule = ? AND height >= ?"""
+        if not all_rows(view.connection, notice, twin_id, NOTICE_FAILED, rule, height):
+            _open(table, (twin_id, rule, version, Kind.FAILURE), height, reason=code or "")
+
+
+def _note_recall(table: AlarmTable, twin_id: str, rule: str, height: int) -> None:
+    query = "SELECT version, failed, finished FROM fan_outs WHERE twin_id = ? AND rule = ?"
+    for version, failed, finished in all_rows(table.view.connection, query, twin_id, rule):
+        if failed:
+            _open(table, (twin_id, rule, version, Kind.RECALL), height, holds=True)
+        elif finished:
+            rows = table.select("alarm_id = ?", table.id_of(twin_id, rule, Kind.RECALL))
+            table.save([it._replace(state=AlarmState.RESOLVED, holds=False) for it in rows], rows)
+
+
+def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) -> None:
+    """Looks in a period for a failing condition, and for nulls that could hide an episode."""
+    condition = track.inputs.condition
+    long_us = GAP_US if condition.in_total else condition.duration_us or GAP_US
+    failing = [
+        it
+        for it in Layer(table.store, track).episodes(from_us, to_us)
+        if it.state == State.FAILED or (it.state == State.DROPOUT and it.held_us >= long_us)
+        if it.height >= track.since_height
+    ]
+    if failing:
+        it = max(failing, key=lambda it: (it.height, it.start_us))
+        key = track.twin_id, track.rule, track.rule_version, Kind.FAILURE
+        period = {"from_us": it.start_us, "to_us": it.to_us, "basis_us": it.basis_us}
+        more = {"reason": it.reason, "holds": it.end_us is None, "time_us": it.start_us}
+        _open(table, key, it.height, **period, **more)
+    elif rows := table.select(
+        "alarm_id = ? AND holds AND from_us >= ? AND from_us < ?",
+        *(table.id_of(track.twin_id, track.rule, Kind.FAILURE), from_us, to_us),
+    ):
+        table.save([rows[0]._replace(holds=False)], rows)
+
+
+def _open(table: AlarmTable, key: tuple[str, str, int, Kind], height: int, **columns: Any) -> None:
+    twin_id, rule, version, kind = key
+    rows = table.select("alarm_id = ?", alarm_id := table.id_of(twin_id, rule, kind))
+    alarm = rows[0] if rows else Alarm(alarm_id, twin_id, NOTICE_FAILED, rule, version, kind)
+    if height >= alarm.height:
+        alarm = table.arisen(alarm, height)._replace(rule_version=version, state=AlarmState.OPEN)
+        table.save([alarm._replace(time_us=alarm.block_time_us)._replace(**columns)], rows)
