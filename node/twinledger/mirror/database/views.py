@@ -127,6 +127,25 @@ VIEWS: Final = {
         reason, retired AS twin_retired
         FROM alarms a JOIN twins t ON t.twin_id = a.twin_id
         LEFT JOIN alarm_closings c ON c.twin_id = a.twin_id AND c.version = a.closed_version""",
+    "v_episodes": """twin_id, rule, rule_version, state, reason, TIME(start_us) AS start_time,
+        TIME(end_us) AS end_time, start_us, end_us, held_us / 6e7 AS minutes, peak, unit,
+        TIME(peak_us) AS peak_time, gaps, gap_us / 6e7 AS gap_minutes, confirmed, lasted,
+        backlog = '' AS up_to_date
+        FROM episodes JOIN episode_tracks USING (twin_id, rule) WHERE NOT as_recorded""",
+    "v_alarm_states": """alarm_id, twin_id, name, rule, version, kind, state, verdict, firings,
+        TIME(time_us) AS time, holds, TIME(start_us) AS start_time, TIME(end_us) AS end_time,
+        held_us / 6e7 AS minutes, peak, unit, gaps, confirmed,
+        nullif(corrected_height, 0) AS corrected_height,
+        (SELECT min(authors) FROM corrections c
+            WHERE c.height = e.corrected_height AND c.twin_id = e.twin_id) AS corrected_by,
+        recorded_held_us / 6e7 AS recorded_minutes, recorded_peak, closed_version, reason
+        FROM episode_alarms e WHERE state NOT IN ('pending', 'merged')
+        UNION ALL SELECT NULL, twin_id, name, rule, version, 'event',
+        CASE WHEN closed THEN 'closed' ELSE 'open' END, 'not_checked', 1,
+        TIME(coalesce(observed_at_us, block_time_us)), NULL, NULL, NULL, NULL, NULL, '', NULL, NULL,
+        NULL, NULL, NULL, NULL, closed_version, '' FROM alarms a WHERE NOT EXISTS (
+            SELECT 1 FROM episode_firings f
+            WHERE f.twin_id = a.twin_id AND f.version = a.version)""",
     "v_changes": f"""twin_id, key, version, TIME(time_us) AS time, time_us, removed, type, number,
         text, json, {_SOURCE}, {_RETIRED.format("changes.twin_id")} AS twin_retired
         FROM changes""",

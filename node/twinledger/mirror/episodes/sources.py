@@ -21,7 +21,7 @@ from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.records import find_model
 from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.private.collections import first_kept_day
+from twinledger.twins.private.collections import find_collection, first_kept_day
 from twinledger.twins.rules.expressions import RELATED, related_path
 
 TARGETS_MAX: Final = 32
@@ -190,5 +190,7 @@ def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
             yield it.from_us, it.to_us, f"the readings are {'erased' if it.erased else 'private'}"
         elif it.keep_days:
             to_us = min(it.to_us, first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US)
-            if it.from_us < to_us:
-                yield it.from_us, to_us, "the readings have expired, if there were any"
+            name = it.collection
+            record = view.once(("collection", name), partial(find_collection, view.state, name))
+            if record and record.day_bits and max(it.from_us, record.first_day * DAY_US) < to_us:
+                yield it.from_us, to_us, "the readings have expired"

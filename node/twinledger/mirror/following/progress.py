@@ -70,6 +70,7 @@ class Progress:
         lake: Its private samples; None while its member holds none.
         tables: Its Iceberg tables; None if it keeps none.
         retention_problem: Why samples cannot move between its database and those tables.
+        episodes_problem: Why it cannot check alarms against the readings.
     """
 
     phase: Phase = Phase.STARTING

@@ -71,6 +71,7 @@ class StatusFile:
         problems = (each.problem for each in (progress.lake, progress.tables) if each)
         briefs = (_brief(each, 2 * _ERROR_LENGTH_MAX) for each in problems)
         error = error or " ".join(filter(None, briefs)) or _brief(progress.retention_problem)
+        error = error or _brief(progress.episodes_problem)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
             tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),

@@ -64,13 +64,13 @@ def deliver(box, chance, recorded):
         for name, sent in result.items():
             if own := {it: recorded[name][it] for each, it in batch if each == name}:
                 box.send(own.items(), name)
-                sent |= own
+                sent.update(own)
             if len(sent) > 1 and chance.random() < 0.3:
                 minute, new = chance.choice([*sent]), value_of(chance)
                 is_same = new == sent[minute] or chance.random() < 0.3
                 old = sent.pop(minute)
                 box.change(minute, old, None if is_same else new, withdrawn=is_same, series=name)
-                sent |= {} if is_same else {minute: new}
+                sent.update({} if is_same else {minute: new})
         box.kept.catch_up()
         for _ in range(chance.choice([0, 1, 2, 8])):
             box.keepers.step(box.keepers.both[box.is_private], box.kept.now_us())

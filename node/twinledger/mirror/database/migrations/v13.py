@@ -5,6 +5,7 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.mirror.database.migrations import additions
+from twinledger.mirror.database.views import replace_view
 
 _TABLES: Final = {
     "episode_head": """height BIGINT NOT NULL, block_hash {name} NOT NULL, time_us BIGINT NOT NULL,
@@ -50,13 +51,36 @@ _INDEXES: Final = {
     "episode_alarms_by_wake": "episode_alarms (wake_us)",
     "episode_firings_by_alarm": "episode_firings (alarm_id, version)",
 }
+_VIEWS: Final = {
+    "v_episodes": """twin_id, rule, rule_version, state, reason, TIME(start_us) AS start_time,
+        TIME(end_us) AS end_time, start_us, end_us, held_us / 6e7 AS minutes, peak, unit,
+        TIME(peak_us) AS peak_time, gaps, gap_us / 6e7 AS gap_minutes, confirmed, lasted,
+        backlog = '' AS up_to_date
+        FROM episodes JOIN episode_tracks USING (twin_id, rule) WHERE NOT as_recorded""",
+    "v_alarm_states": """alarm_id, twin_id, name, rule, version, kind, state, verdict, firings,
+        TIME(time_us) AS time, holds, TIME(start_us) AS start_time, TIME(end_us) AS end_time,
+        held_us / 6e7 AS minutes, peak, unit, gaps, confirmed,
+        nullif(corrected_height, 0) AS corrected_height,
+        (SELECT min(authors) FROM corrections c
+            WHERE c.height = e.corrected_height AND c.twin_id = e.twin_id) AS corrected_by,
+        recorded_held_us / 6e7 AS recorded_minutes, recorded_peak, closed_version, reason
+        FROM episode_alarms e WHERE state NOT IN ('pending', 'merged')
+        UNION ALL SELECT NULL, twin_id, name, rule, version, 'event',
+        CASE WHEN closed THEN 'closed' ELSE 'open' END, 'not_checked', 1,
+        TIME(coalesce(observed_at_us, block_time_us)), NULL, NULL, NULL, NULL, NULL, '', NULL, NULL,
+        NULL, NULL, NULL, NULL, closed_version, '' FROM alarms a WHERE NOT EXISTS (
+            SELECT 1 FROM episode_firings f
+            WHERE f.twin_id = a.twin_id AND f.version = a.version)""",
+}
 
 
 def migrate(connection: Connection) -> None:
     """Adds them, or raises DATABASE_MIGRATION_BLOCKED."""
-    additions.require_unused(connection, *_TABLES, *_INDEXES)
+    additions.require_unused(connection, *_TABLES, *_INDEXES, *_VIEWS)
     with additions.in_tablespace_of(connection, "transactions"):
         additions.create_tables(connection, _TABLES)
         additions.create_indexes(connection, _INDEXES)
-    sources = ("sample_rows", "changes", "alarms", "firings")
-    additions.inherit_rights(connection, dict.fromkeys(_TABLES, sources))
+    for name, query in _VIEWS.items():
+        replace_view(connection, name, query)
+    sources = ("sample_rows", "changes", "alarms", "firings", "corrections")
+    additions.inherit_rights(connection, dict.fromkeys([*_TABLES, *_VIEWS], sources))

@@ -1,0 +1,339 @@
+"""Time out of range: for how long a rule's condition held in a period, for a twin or a fleet."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import first_few
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.database.connecting import refuse_when_late
+from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.sources import Inputs, block_time_us, inputs_of
+from twinledger.mirror.episodes.splices import OF_LAYER, episode_of
+from twinledger.mirror.episodes.stores import private_store, read_head
+from twinledger.mirror.episodes.tracks import Track, condition_of
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, Page, is_series
+from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.series.totals import CALENDAR_END_US
+
+TWINS_MAX = 20_000
+_LAG_US: Final = 5 * SECOND_US
+_NAMED_MAX: Final = 5
+_UNDER_WAY: Final = "the mirror is still working on the readings"
+_NEAR: Final = f"""FROM episodes WHERE {OF_LAYER} AND start_us >= coalesce(
+    (SELECT max(start_us) FROM episodes WHERE {OF_LAYER} AND start_us <= ?), 0)
+    AND coalesce(end_us, {END_US}) > ? AND start_us < ?"""
+
+
+@dataclass(frozen=True, slots=True)
+class Spell:
+    """An episode, or a stretch that was not checked.
+
+    Attributes:
+        end_us: None while its last value holds.
+        held_us: Its length; without an end, up to its last reading.
+        confirmed: Whether readings, and not only a value that holds, span the rule's duration.
+        not_checked: The reason, if it is no episode; else empty.
+        in_part: Whether it borders on a time that is not checked for you. It has no peak then.
+    """
+
+    start_us: int
+    end_us: int | None
+    held_us: int = 0
+    peak: float | None = None
+    peak_us: int | None = None
+    unit: str = ""
+    gaps: int = 0
+    gap_us: int = 0
+    confirmed: bool = False
+    not_checked: str = ""
+    in_part: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class TwinExposure:
+    """One twin's part of a period.
+
+    Attributes:
+        held_us: For how long the condition held, however short each episode was.
+        unconfirmed_us: The further time since the last reading, if that met the condition.
+        recorded_held_us: `held_us` without corrections; None if they change nothing.
+        first_us: With `last_us`, its first and last sample in the period, if it has any.
+        not_checked: Why parts of the period were not checked. The times are then lower bounds.
+    """
+
+    twin_id: str
+    rule_version: int
+    episodes: int
+    held_us: int
+    unconfirmed_us: int
+    recorded_held_us: int | None
+    first_us: int | None
+    last_us: int | None
+    not_checked: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    """The sums of all twins, and a page of those, the longest time first.
+
+    Attributes:
+        affected: The twins with an episode.
+        complete: Whether all of the period was checked for every twin that you may see.
+        next: The cursor of the next page, or None.
+    """
+
+    rule: str
+    twins: int
+    affected: int
+    held_us: int
+    unconfirmed_us: int
+    complete: bool
+    items: tuple[TwinExposure, ...]
+    next: str | None
+    height: int
+    warnings: tuple[str, ...]
+
+
+@dataclass(slots=True)
+class _Subject:
+    """A track as one reader has it. `blind` has the periods that are not checked, with reasons."""
+
+    store: Connection
+    track: Track
+    inputs: Inputs | None = None
+    blind: list[tuple[int, int, str]] = field(default_factory=list)
+    times_us: list[int] = field(default_factory=list)
+
+    def clear(self) -> Iterator[Period]:
+        """Yields the times between the blind ones."""
+        from_us = 0
+        for start_us, end_us, _ in sorted([*self.blind, (END_US, END_US, "")]):
+            if from_us < start_us:
+                yield Period(from_us, start_us)
+            from_us = max(from_us, end_us)
+
+    def near(self, period: Period, *, as_recorded: bool = False) -> tuple[object, ...]:
+        """Returns the parameters of `_NEAR`."""
+        key = self.track.twin_id, self.track.rule, as_recorded
+        return *key, *key, period.from_us, *period
+
+
+def time_out_of_range(
+    view: View,
+    rule: str,
+    *,
+    twin_id: str | None = None,
+    from_us: int | None = None,
+    to_us: int | None = None,
+    limit: int = 100,
+    after: str | None = None,
+) -> Exposure:
+    """Returns for how long a rule's condition held, by the readings' own times.
+
+    Raises:
+        LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_REQUEST, BAD_CURSOR or
+            ANSWER_TOO_LARGE.
+    """
+    check_limit(limit)
+    paging = Paging.resume(view, after, ("time out of range", rule, twin_id), int)
+    period = _period(view, from_us, to_us)
+    with private_store(view) as private:
+        subjects, warnings = _subjects(view, private, rule, twin_id)
+        _find_samples(view, subjects, period)
+        every = [_exposure(view, it, period) for it in subjects]
+    every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
+    for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
+        twin_ids = [it.twin_id for it in every if reason in it.not_checked]
+        warnings.append(f"Not fully checked, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
+    first = max(paging.position[0], 0) if paging.position else 0
+    page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
+    return Exposure(
+        *(rule, len(every), sum(bool(it.episodes) for it in every)),
+        *(sum(it.held_us for it in every), sum(it.unconfirmed_us for it in every), not warnings),
+        *(tuple(page.items), page.next, view.height, tuple(warnings)),
+    )
+
+
+def episodes(
+    view: View,
+    rule: str,
+    twin_id: str,
+    *,
+    from_us: int | None = None,
+    to_us: int | None = None,
+    limit: int = 100,
+    after: str | None = None,
+) -> Page[Spell]:
+    """Returns a twin's episodes that have a part of a period, whole and the newest first.
+
+    It raises as `time_out_of_range` does.
+    """
+    check_limit(limit)
+    paging = Paging.resume(view, after, ("episodes", rule, twin_id), int)
+    period, spells = _period(view, from_us, to_us), list[Spell]()
+    if paging.position:
+        period = Period(period.from_us, min(period.to_us, paging.position[0]))
+    with private_store(view) as private:
+        subjects, warnings = _subjects(view, private, rule, twin_id)
+        for it in subjects:
+            for start_us, end_us, reason in it.blind:
+                if _common(period, Period(start_us, end_us)):
+                    spells.append(Spell(start_us, _end(end_us), not_checked=reason))
+            for clear in it.clear():
+                if part := _common(period, clear):
+                    query = f"SELECT * {_NEAR} ORDER BY start_us DESC LIMIT {limit + 1:d}"
+                    rows = all_rows(it.store, query, *it.near(part))
+                    spells += [_spell(it, episode_of(row), clear) for row in rows]
+    spells.sort(key=lambda it: -it.start_us)
+    page = paging.page(*split(spells, limit, lambda it: [it.start_us]))
+    return replace(page, warnings=tuple(warnings))
+
+
+def _period(view: View, from_us: int | None, to_us: int | None) -> Period:
+    if from_us is not None and to_us is not None and to_us <= from_us:
+        raise LedgerError(Code.BAD_REQUEST, "the period ends before it begins")
+    last_us = view.visibility.time_us + SAMPLE_LEAD_US_MAX + 1
+    return Period(*(max(0, min(it, last_us)) for it in Period.of(from_us, to_us)))
+
+
+def _common(one: Period, other: Period) -> Period | None:
+    part = Period(max(one.from_us, other.from_us), min(one.to_us, other.to_us))
+    return part if part.from_us < part.to_us else None
+
+
+def _end(end_us: int) -> int | None:
+    return None if end_us >= CALENDAR_END_US else end_us
+
+
+def _subjects(
+    view: View, private: Connection | None, rule: str, twin_id: str | None
+) -> tuple[list[_Subject], list[str]]:
+    """Returns the tracks of the twins that the reader sees, and the warnings about all of them."""
+    rules.require_rule(view, rule)
+    key = (rule, view.twin(twin_id).twin_id) if twin_id else (rule,)
+    query = f"SELECT * FROM episode_tracks WHERE rule = ?{' AND twin_id = ?' * bool(twin_id)}"
+    subjects, warnings = dict[str, _Subject](), dict[str, None]()
+    if view.has_private_series and private is None:
+        warnings["Private series are not checked: that needs the folder of a running mirror."] = (
+            None
+        )
+    for store in filter(None, (view.connection, private)):
+        head = read_head(store)
+        lag_us = block_time_us(view, view.height) - block_time_us(view, head.height)
+        backlogs = all_rows(store, "SELECT count(*) FROM episode_tracks WHERE backlog != ''")[0][0]
+        is_valid = head.height > view.height or head.is_on_chain(view.connection)
+        if (
+            not is_valid
+            or head.unchecked > backlogs
+            or (head.height < view.height and lag_us > _LAG_US)
+        ):
+            warnings["The mirror has not yet checked the newest readings and rules."] = None
+        for track in map(Track.of_row, all_rows(store, query, *key) if is_valid else ()):
+            refuse_when_late(view.connection)
+            if view.visibility.whole or view.visibility.knows(TwinId(track.twin_id)):
+                subjects[track.twin_id] = _Subject(store, track)
+    if len(subjects) > TWINS_MAX:
+        raise LedgerError(Code.ANSWER_TOO_LARGE, f"{rule} has over {TWINS_MAX:,} twins; name one")
+    if not subjects and not warnings:
+        whom = twin_id or "any twin that you may see"
+        warnings[f"Nothing was checked: {rule} is no `when` that binds {whom}."] = None
+    _find_blind(view, [*subjects.values()])
+    return [*subjects.values()], [*warnings]
+
+
+def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
+    lost = list[tuple[_Subject, int, str, Lookup]]()
+    for it in subjects:
+        refuse_when_late(view.connection)
+        track = it.track
+        inputs = inputs_of(view, condition_of(view, track.rule, track.rule_version), track.twin_id)
+        if not _may_read(view, track.twin_id, inputs):
+            it.blind = [(0, END_US, "you may not read the rule's inputs")]
+            continue
+        it.inputs = inputs
+        for stale in track.backlog:
+            it.blind += [(stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY)]
+        if track.until_height:
+            it.blind += [(block_time_us(view, track.until_height), END_US, "the rule has ended")]
+        for source in inputs.sources if it.store is not view.connection else ():
+            lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in source.lost]
+        if any(each.lost for each in inputs.sources) and track.backlog:
+            it.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
+    following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
+    for (it, from_us, reason, _), later in zip(lost, following, strict=True):
+        it.blind.append((from_us, later[0][0] if later else END_US, reason))
+
+
+def _may_read(view: View, twin_id: str, inputs: Inputs) -> bool:
+    second = inputs.condition.rule.second
+    keys = [(twin_id, RELATIONSHIP_PREFIX + it) for it in (second.relationships if second else ())]
+    keys += [(it.twin_id, it.key) for it in inputs.sources]
+    return view.visibility.whole or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
+
+
+def _find_samples(view: View, subjects: Sequence[_Subject], period: Period) -> None:
+    wanted = [
+        (it, Lookup(source, *period, as_recorded=False))
+        for it in subjects
+        for source in (it.inputs.sources if it.inputs else ())
+        if is_series(source.key)
+    ]
+    for count in (1, -1):
+        for (it, _), own in zip(
+            wanted, nearest(view, [it[1] for it in wanted], count), strict=True
+        ):
+            it.times_us += [reading[0] for reading in own]
+
+
+def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
+    refuse_when_late(view.connection)
+    reasons = {reason for *ends, reason in it.blind if _common(period, Period(*ends))}
+    has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
+    if has_samples and not it.times_us and not reasons:
+        reasons.add("the period has no readings")
+    query = f"""SELECT state, reason, count(*), sum(held_us), min(start_us), max(counted_us),
+        count(end_us) {_NEAR} GROUP BY state, reason"""
+    for as_recorded in it.track.layers:
+        count = held_us = open_us = 0
+        for part in filter(None, (_common(period, clear) for clear in it.clear())):
+            for state, reason, number, sum_us, first_us, last_us, ended in all_rows(
+                it.store, query, *it.near(part, as_recorded=as_recorded)
+            ):
+                if state != State.HELD:
+                    reasons.update([] if as_recorded else [reason])
+                    continue
+                outside_us = max(part.from_us - first_us, 0) + max(last_us - part.to_us, 0)
+                count, held_us = count + number, held_us + max(int(sum_us) - outside_us, 0)
+                until_us = min(part.to_us, view.visibility.time_us)
+                open_us += max(until_us - max(last_us, part.from_us), 0) * (ended < number)
+        sums.append((count, held_us, open_us) if has_samples else (count, held_us + open_us, 0))
+    return TwinExposure(
+        *(it.track.twin_id, it.track.rule_version, *sums[0]),
+        sums[-1][1] if sums[-1][1] != sums[0][1] else None,
+        *(min(it.times_us, default=None), max(it.times_us, default=None), tuple(sorted(reasons))),
+    )
+
+
+def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
+    start_us, end_us = max(it.start_us, clear.from_us), min(it.to_us, clear.to_us)
+    if it.state != State.HELD:
+        return Spell(start_us, _end(end_us), not_checked=it.reason)
+    if (clear.from_us and it.start_us <= clear.from_us) or (
+        clear.to_us < END_US and clear.to_us <= it.to_us
+    ):
+        held_us = (it.counted_us if end_us == END_US else end_us) - start_us
+        return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
+    figures = it.peak, it.peak_us, subject.track.unit, it.gaps, it.gap_us, it.confirmed
+    return Spell(start_us, it.end_us, it.held_us, *figures)
