@@ -16,16 +16,17 @@ from typing import Any, Final
 from sqlalchemy import Connection
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import bulk, episode_schema
-from twinledger.mirror.episodes import matches, news, scans, troubles
+from twinledger.mirror.episodes import matches, news, readings, scans, troubles
 from twinledger.mirror.episodes.alarm_rows import AlarmState, AlarmTable
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
-from twinledger.mirror.episodes.stores import Head, private_store, read_head
+from twinledger.mirror.episodes.stores import Head, destroy_private, private_store, read_head
 from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.view import View
 
 STEP_S = 0.3
@@ -34,7 +35,6 @@ _TRACKS_AT_ONCE: Final = 200
 _TURNS: Final = 3
 """Of so many turns, one is for all tracks alike."""
 _ALARMS_AT_ONCE: Final = 2_000
-_OLD_SAMPLES: Final = (Code.LAKE_UNAVAILABLE, Code.LAKE_DAMAGED, Code.MISSING_EXTRA)
 
 Write = Callable[[Callable[[Connection], None]], None]
 """Runs a function in one transaction of a store."""
@@ -66,7 +66,9 @@ class Keeper:
         self.head, self.wake_us = Head(), END_US
         self.problem: LedgerError | None = None
         self._roster: Roster | None = None
-        self._checked_height = self._alarms_us = self._turns = 0
+        self._checked = Head()
+        """The block up to which it has looked for changes of rules and twins."""
+        self._alarms_us = self._turns = 0
         self._owes_turn = False
         self._raised: set[Track] = set()
         self._timed: set[Track] = set()
@@ -79,12 +81,11 @@ class Keeper:
             clock_us: The time; 0 while the mirror may lack blocks, in which silences could end.
             heard_us: Since when it has had all blocks.
         """
-        if self._is_private and not view.has_private_series:
-            return False
         roster, self._roster = self._roster, None
         has_gap = view.history_from > self.head.height + 1
-        if roster is None or has_gap or not self.head.is_on_chain(view.connection):
-            if not bulk.all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
+        if roster is None or has_gap or not self._checked.is_on_chain(view.connection):
+            if not self._is_needed(view):
+                self.head, self.wake_us = Head(), END_US
                 return False
             roster = self._open(view)
         step = _Step(replace(view, height=self.head.height), self.head, heard_us)
@@ -110,7 +111,24 @@ class Keeper:
             or self._raised
             or self.wake_us <= now_us
             or step.head.height < self._goal(view, roster)
+            or not now_us
         )
+
+    @property
+    def crowded(self) -> int:
+        """The twins that lack a track, since there are too many."""
+        return len(self._roster.crowded) if self._roster else 0
+
+    def _is_needed(self, view: View) -> bool:
+        """A recovery may have cut off all rules or private series, and left their episodes."""
+        has_rules = bulk.all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1")
+        if not self._is_private:
+            return bool(has_rules or read_head(view.connection).block_hash)
+        if has_rules and view.has_private_series:
+            return True
+        if view.lake_access and view.lake_access.mirror_folder:
+            destroy_private(view.lake_access.mirror_folder)
+        return False
 
     @contextmanager
     def _reading(self, view: View) -> Iterator[Connection]:
@@ -128,19 +146,21 @@ class Keeper:
         is_cut = not head.is_on_chain(view.connection)
         if is_cut or view.history_from > head.height + 1:
             roster.start_over(view, is_cut=is_cut)
-            head = head._replace(height=view.height, block_hash="")
+            time_us = 0 if self._is_private else head.time_us  # it has not seen all erasures yet
+            head = head._replace(height=view.height, block_hash="", time_us=time_us)
         for track in roster:  # it has lost its timer
             track.idle_wake_us = min(head.time_us, view.visibility.time_us)
-        self.head, self._checked_height, self._alarms_us = head, view.height, 0
+        self.head, self._checked, self._alarms_us = head, Head(view.height), 0
         self._raised, self._timed = set(), set()
         return roster
 
     def _check_twins(self, view: View, roster: Roster) -> None:
-        reshaped, is_erasing = news.reshaped_twins(view, self._checked_height)
+        reshaped, is_erasing = news.reshaped_twins(view, self._checked.height)
         roster.note_terms(view, is_erasing=is_erasing)
         for twin_id in reshaped:
             roster.note_twin(twin_id)
-        self._checked_height, until_s = view.height, time.monotonic() + STEP_S
+        self._checked = Head(view.height, _block_hash(view, view.height))
+        until_s = time.monotonic() + STEP_S
         for twin_id in [*islice(roster.urgent or roster.unchecked, 10 * _TRACKS_AT_ONCE)]:
             roster.check(view, twin_id, self.head.height)
             for track in roster.tracks.get(twin_id, {}).values():
@@ -197,17 +217,17 @@ class Keeper:
                     scan.track.retry_us = 0
                     roster.touch(scan.track)
         except LedgerError as error:
-            if error.code not in _OLD_SAMPLES:
+            if error.code not in readings.OLD_SAMPLES:
                 raise
             self.problem = LedgerError(error.code, error.detail)
             for track in tracks:
                 track.retry_us = now_us + MINUTE_US
 
     def _has_results(self, step: _Step, roster: Roster) -> bool:
-        query = "SELECT hash FROM blocks WHERE height = ?"
-        ((block_hash,),) = bulk.all_rows(step.view.connection, query, step.head.height)
+        block_hash = _block_hash(step.view, step.head.height)
         step.head = step.head._replace(block_hash=block_hash, unchecked=roster.waiting)
         has_moved = step.head._replace(time_us=self.head.time_us) != self.head
+        has_moved |= step.head.time_us // DAY_US != self.head.time_us // DAY_US  # for expiry
         is_due = self._alarms_us <= step.head.time_us
         return bool(
             has_moved or is_due or step.scanned or roster.changed or roster.writes or self._raised
@@ -219,6 +239,8 @@ class Keeper:
             is_first or read_head(store) == self.head
         ):
             raise LedgerError(Code.MIRROR_NOT_READY, "its tables changed during a step")
+        if self._is_private:  # or PostgreSQL's log would show which twins have alarms
+            hidden_parameters.hide(step.view.connection)
         table = AlarmTable(
             step.view, store, self._is_private, head.time_us, step.heard_us, head.sequence
         )
@@ -261,3 +283,9 @@ class Keeper:
         table.save(rows, rows)
         ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")
         self._alarms_us = END_US if wake_us is None else wake_us
+
+
+def _block_hash(view: View, height: int) -> str:
+    return str(
+        bulk.all_rows(view.connection, "SELECT hash FROM blocks WHERE height = ?", height)[0][0]
+    )

@@ -1,10 +1,11 @@
 """The two sets of tables: the database's, and a private file for all that rests on private samples.
 
-The file overwrites what it deletes, and keeps no log, so an erasure leaves nothing in it.
+The file overwrites what it deletes, and its journal is overwritten after each transaction, so an
+erasure leaves nothing. The lake confirms an erasure only once the file's head has passed it.
 """
 
 import sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
@@ -12,16 +13,22 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, Engine, NullPool, create_engine
 
+from twinledger.files import durable
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.following.progress import EpisodesReport
+from twinledger.mirror.lake.copies import EPISODES_FILE
 from twinledger.mirror.lake.manifest import lake_errors
 from twinledger.mirror.reading.view import View
 
-FILE_NAME: Final = "private-episodes.sqlite"
+FILE_NAME: Final = EPISODES_FILE
+_JOURNAL_NAME: Final = f"{FILE_NAME}-journal"
+_DAMAGE: Final = (Code.DATABASE_DAMAGED, Code.DATABASE_FOREIGN)
 _VERSION: Final = 1
 _WAIT_S: Final = 15
+_SETTINGS: Final = ("secure_delete = ON", "temp_store = MEMORY", "journal_mode = PERSIST")
 
 
 class Head(NamedTuple):
@@ -29,7 +36,8 @@ class Head(NamedTuple):
 
     Attributes:
         height: The last block that was taken in. What it left to do is `unchecked`.
-        time_us: The clock at the last step. No open alarm has a later `known_us`.
+        time_us: The clock at the last step. No open alarm has a later `known_us`. All that was
+            erased or has expired by `height` and this time is gone, unless the time is 0.
         sequence: That of the last change of an alarm.
         unchecked: The twins that wait for their tracks, and the tracks with a backlog.
     """
@@ -53,6 +61,16 @@ def read_head(store: Connection) -> Head:
     return Head(*rows[0]) if rows else Head()
 
 
+def report_of(heads: Iterable[Head], problem: str | None = None) -> EpisodesReport | None:
+    """Returns how far all sets of tables have come; None if none has begun, and nothing fails."""
+    begun = [it for it in heads if it.block_hash]
+    height, unchecked = (
+        min((it.height for it in begun), default=0),
+        sum(it.unchecked for it in begun),
+    )
+    return EpisodesReport(height, unchecked, problem) if begun or problem else None
+
+
 @contextmanager
 def private_store(view: View) -> Iterator[Connection | None]:
     """Yields a snapshot of the private tables, with no regard to rights; None without any.
@@ -60,7 +78,14 @@ def private_store(view: View) -> Iterator[Connection | None]:
     It may be a little ahead of the view. Its writer waits for it, so keep it short.
     """
     folder = view.lake_access.mirror_folder if view.lake_access else None
-    if folder is None or not view.has_private_series or not (folder / FILE_NAME).exists():
+    with private_file(folder if view.has_private_series else None) as store:
+        yield store
+
+
+@contextmanager
+def private_file(folder: Path | None) -> Iterator[Connection | None]:
+    """Does the same for a mirror's folder."""
+    if folder is None or not (folder / FILE_NAME).exists():
         yield None
         return
     with _transaction(folder / FILE_NAME, "BEGIN") as (connection, version):
@@ -78,17 +103,41 @@ def write_private(folder: Path, store: Callable[[Connection], None]) -> None:
             episode_schema.metadata.create_all(connection, checkfirst=False)
             connection.exec_driver_sql(f"PRAGMA user_version = {_VERSION}")
         store(connection)
+    with lake_errors(path):
+        durable.destroy(folder / _JOURNAL_NAME)
+
+
+def destroy_private(folder: Path) -> None:
+    """Overwrites and removes the private tables, if there are any. No keeper may be writing."""
+    with lake_errors(folder / FILE_NAME):
+        for name in (_JOURNAL_NAME, FILE_NAME):
+            durable.destroy(folder / name)
 
 
 @contextmanager
 def _transaction(path: Path, begin: str) -> Iterator[tuple[Connection, int]]:
-    with typed_errors(str(path)), _engine(path).begin() as connection:
-        for statement in ("PRAGMA secure_delete = ON", "PRAGMA temp_store = MEMORY", begin):
+    with _errors(path), _engine(path).begin() as connection:
+        for statement in (*(f"PRAGMA {it}" for it in _SETTINGS), begin):
             all_rows(connection, statement)
         ((version,),) = all_rows(connection, "PRAGMA user_version")
         if version > _VERSION:
             raise LedgerError(Code.DATABASE_NEWER, f"{path} has tables of version {version}")
         yield connection, version
+
+
+@contextmanager
+def _errors(path: Path) -> Iterator[None]:
+    try:
+        with typed_errors(str(path)):
+            yield
+    except LedgerError as error:
+        if error.code not in _DAMAGE or not error.detail.startswith(str(path)):
+            raise
+        message = f"{path} is damaged. Stop the mirror, and run `twinledger mirror check --repair`."
+        remedy = "The mirror makes that file anew from its lake."
+        raise LedgerError(
+            Code.DATABASE_DAMAGED, error.detail, message=message, next_step=remedy
+        ) from None
 
 
 @lru_cache(4)
