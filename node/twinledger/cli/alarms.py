@@ -5,15 +5,15 @@ from typing import Final
 
 import click
 
-from twinledger.cli.shell.arguments import escaping, unless_assignment
+from twinledger.cli.shell.arguments import escaping, time_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
-from twinledger.client import ClosedAlarms, Ledger
-from twinledger.client.internal.writing import closing, writer_of
+from twinledger.client import ClosedAlarms, Ledger, Timestamp
+from twinledger.client.internal.writing import ClosingRequest, closing, writer_of
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.json_form import to_json
@@ -22,6 +22,12 @@ from twinledger.proofs.wording.phrases import plural
 COMMANDS: Final = {
     "list": LazyCommand(
         "twinledger.cli.mirror.alarms", "list_alarms", "mirror", "List the open or closed alarms."
+    ),
+    "time": LazyCommand(
+        "twinledger.cli.mirror.exposure", "time", "mirror", "Add up the time out of range."
+    ),
+    "episodes": LazyCommand(
+        "twinledger.cli.mirror.exposure", "episodes", "mirror", "List when a rule's condition held."
     ),
     "close": LazyCommand(__name__, "close", "client", "Close a twin's alarms of one name."),
 }
@@ -36,10 +42,10 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
 """,
 )
 def alarm() -> None:
-    """Lists and closes alarms.
+    """Lists and closes alarms, and adds up time out of range.
 
-    Every event that a rule or a device raises is an open alarm until somebody closes it. Closing
-    needs protocol 2.
+    An alarm opens when a rule's condition has held for long enough, or when a device raises an
+    event. It stays open until somebody closes it, which needs protocol 2.
     """
 
 
@@ -57,22 +63,40 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
     help="The version of the newest alarm that you have seen, as `alarm list` shows it. Later ones"
     " stay open. Without it, all are closed.",
 )
+@click.option(
+    "--seen",
+    "seen_us",
+    callback=time_of,
+    metavar="TIME",
+    help="When you listed the alarms. One that a mirror has opened since stays open, even if it has"
+    " the same version.",
+)
 @click.option("--reason", default="", metavar="TEXT", help="Why, for the twin's history.")
 @writing_options
 def close(
-    twin_id: str, name: str, through: int | None, reason: str, connection: Connection
+    twin_id: str,
+    name: str,
+    through: int | None,
+    seen_us: int | None,
+    reason: str,
+    connection: Connection,
 ) -> None:
     """Closes a twin's alarms of one name. It needs the right to write event/NAME.
 
     To close rule-failed, rule-migrated or rule-unrelated, the parties of the twin's rules must
     agree: use --ask or --also-sign.
     """
+    seen_at = None if seen_us is None else Timestamp(seen_us)
 
     async def work(ledger: Ledger) -> ClosedAlarms:
         if asking_terms():
-            request = escape_twin_id(twin_id), escape_path(name), through, reason
+            request = ClosingRequest(
+                escape_twin_id(twin_id), escape_path(name), through, reason, seen_at
+            )
             await ask(ledger, (await closing(writer_of(ledger), request, None))[:1])
-        return await ledger.twins.close_alarm(twin_id, name, through_version=through, reason=reason)
+        return await ledger.twins.close_alarm(
+            twin_id, name, through_version=through, seen_at=seen_at, reason=reason
+        )
 
     closed = connection.run_up_to_date(work)
     if wants_json():
@@ -85,8 +109,9 @@ def _outcome(closed: ClosedAlarms) -> str:
     subject = f"{closed.name} of {closed.twin_id}, through version {closed.through_version}."
     text = f"Closed {plural(closed.count, 'alarm')} {subject}"
     if not closed.is_exact:
-        known = f"at least {closed.count:,}" if closed.count else "not known"
-        text = f"Closed the alarms {subject} Their number is {known}:"
+        text = f"Closed the alarms {subject}"
+    if closed.count and not closed.is_exact:
+        text += f" Their number is at least {closed.count:,}:"
         text += " the history is too long, or partly hidden or pruned."
     if closed.still_open:
         text += f" {plural(closed.still_open, 'later one stays', 'later ones stay')} open."

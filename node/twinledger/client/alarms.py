@@ -3,21 +3,24 @@
 from collections.abc import Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
+from twinledger.arguments.forms import Time
 from twinledger.client import operations
 from twinledger.client.connection.warning import warn
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading import twin_requests
+from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import moment
+from twinledger.twins.rules.deciding import NOTICE_FAILED
+from twinledger.twins.rules.well_formed import read_definition
 
 EXAMINED_MAX = 5_000
 """The updates that are read to count alarms."""
@@ -31,7 +34,8 @@ class ClosedAlarms:
     Attributes:
         through_version: The alarms up to this version of the twin are closed.
         count: Those that were open until now; at least so many, unless `is_exact`.
-        is_exact: False if updates that matter were withheld, pruned or too many to read.
+        is_exact: False if updates that matter were withheld, pruned or too many to read, or if the
+            alarms had no event, so that only a mirror knows them.
         still_open: The later alarms of this name that were seen.
     """
 
@@ -44,6 +48,16 @@ class ClosedAlarms:
     receipt: TransactionReceipt
 
 
+class ClosingRequest(NamedTuple):
+    """The arguments of `Twins.close_alarm`, with names in the ledger's form."""
+
+    twin_id: str
+    name: str
+    through_version: int | None
+    reason: str
+    seen_at: Time | None = None
+
+
 @dataclass(slots=True)
 class _Survey:
     """The alarms of one twin and name in its newest updates.
@@ -52,6 +66,7 @@ class _Survey:
         unread: The versions up to this one were not read; None before the first read.
         closed: The version through which the closings that were read reach.
         withheld: The newest version that this identity may not read, or 0.
+        changed: The newest version that was no closing, or 0.
         times_us: The time of each alarm, by its version.
     """
 
@@ -61,6 +76,7 @@ class _Survey:
     unread: int | None = None
     closed: int = 0
     withheld: int = 0
+    changed: int = 0
     times_us: dict[int, int] = field(default_factory=dict)
 
     async def read_back(self, version: int) -> None:
@@ -81,6 +97,7 @@ class _Survey:
                     break
         for update in page:
             closing = update.operation.close_alarm
+            self.changed = max(self.changed, 0 if closing.name else update.version)
             if update.kind is None:
                 self.withheld = max(self.withheld, update.version)
             elif update.operation.raise_event.name == self.name:
@@ -99,33 +116,48 @@ class _Survey:
 
 
 async def closing(
-    writer: Writer, request: tuple[str, str, int | None, str], timeout_seconds: float | None
+    writer: Writer, request: ClosingRequest, timeout_seconds: float | None
 ) -> tuple[operations.Operation, _Survey, int]:
     """Returns the operation of `close`, the alarms that were read, and the twin's version."""
     session, reads = writer.session, writer.reads
-    twin_id, name, given, reason = request
-    survey, version = _Survey(reads, twin_id, name), 0
-    if given is None:
-        version = (await reads.twin(twin_id, timeout_seconds)).version
+    twin_id, name, given, reason, seen_at = request
+    survey, is_needless = _Survey(reads, twin_id, name), False
+    twin = await reads.twin(twin_id, timeout_seconds) if given is None else None
+    through = twin.version if twin else given or 0
     async with best_effort(session, timeout_seconds):
-        version = version or (await reads.twin(twin_id, timeout_seconds)).version
-        await survey.read_back(version)
-    through = version if given is None else given
-    is_known = survey.is_complete and through <= version
-    if is_known and not any(each <= through for each in survey.open_versions()):
+        twin = twin or await reads.twin(twin_id, timeout_seconds)
+        await survey.read_back(twin.version)
+        is_known = seen_at is None and survey.is_complete and through <= twin.version
+        if is_known and not any(each <= through for each in survey.open_versions()):
+            is_needless = not await _may_lack_event(writer, twin, survey, timeout_seconds)
+    if is_needless:
         detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")
         raise LedgerError(Code.NO_OPEN_ALARM, detail)
-    return operations.close_alarm(twin_id, name, through, reason), survey, version
+    operation = operations.close_alarm(twin_id, name, through, reason, seen_at=seen_at)
+    return operation, survey, twin.version if twin else 0
+
+
+async def _may_lack_event(
+    writer: Writer, twin: Twin, survey: _Survey, timeout_seconds: float | None
+) -> bool:
+    """Returns whether a mirror may have an open alarm of which the history knows nothing."""
+    has_news = survey.changed > survey.closed or not survey.closed or bool(twin.private_series)
+    for rule in await twin_rules.reported(writer.session, twin.id, timeout_seconds):
+        raised = {it.raise_event.name for it in rule.definition.when.actions} | {NOTICE_FAILED}
+        second = read_definition(rule.definition).second
+        if survey.name in raised and (has_news or (second and second.is_timed)):
+            return True
+    return False
 
 
 async def close(
     writer: Writer,
-    request: tuple[str, str, int | None, str],
+    request: ClosingRequest,
     timeout_seconds: float | None,
     authors: Sequence[Identity],
 ) -> ClosedAlarms:
     """Does the work of `Twins.close_alarm`, given its twin, name, version and reason."""
-    (twin_id, name, given, _), session = request, writer.session
+    (twin_id, name, given, *_), session = request, writer.session
     operation, survey, version = await closing(writer, request, timeout_seconds)
     through = operation.close_alarm.through_version
     receipt = await writer.commit(operation, timeout_seconds, authors)
@@ -140,4 +172,6 @@ async def close(
         newest = f" The newest is dated {moment(survey.times_us[closed[-1]])}." if closed else ""
         warn([Finding("ALARMS_UNSEEN", text + newest, twin=twin_id, name=name)])
     later = len(survey.open_versions()) - len(closed)
-    return ClosedAlarms(twin_id, name, through, len(closed), is_exact, later, receipt)
+    return ClosedAlarms(
+        twin_id, name, through, len(closed), is_exact and bool(closed), later, receipt
+    )

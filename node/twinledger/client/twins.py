@@ -353,14 +353,17 @@ class Twins(TwinSeries):
         name: PathName,
         *,
         through_version: Count | None = None,
+        seen_at: Time | None = None,
         reason: str = "",
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
     ) -> "alarms.ClosedAlarms":
-        """Closes a twin's events of one name, each of which is an open alarm until then.
+        """Closes a twin's alarms of one name.
 
         `through_version` is that of the newest one that you have seen; later ones stay open.
-        Without it, all are closed, with a warning. It needs protocol 2, and write at event/NAME.
+        Without it, all are closed, with a warning. Alarms that only a mirror has, such as those of
+        private series, can share a version: give the time of your list as `seen_at`, and those that
+        arose later stay open. It needs protocol 2, and write at event/NAME.
         For `rule-failed`, `rule-migrated` and `rule-unrelated`, the parties of the twin's rules
         must sign too: `authors` then lists all signers; or use `Approvals.ask_for`.
 
@@ -368,7 +371,7 @@ class Twins(TwinSeries):
             LedgerError: NO_OPEN_ALARM if the twin's history shows that there is none, or
                 PARTY_MISSING.
         """
-        request = (twin_id, name, through_version, reason)
+        request = alarms.ClosingRequest(twin_id, name, through_version, reason, seen_at)
         return await alarms.close(self._writer, request, timeout_seconds, authors=authors)
 
     async def get(

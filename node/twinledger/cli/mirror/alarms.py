@@ -1,5 +1,6 @@
 """`twinledger alarm list`: lists alarms from a mirror's database."""
 
+import time
 from typing import Any
 
 import click
@@ -11,13 +12,18 @@ from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
-from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.cli.shell.rendering import value_text
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_twin_id
-from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.answers import RaisedAlarm
-from twinledger.mirror.alarms.queries import AlarmFilter
+from twinledger.mirror.alarms import queries, sentences
+from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
 
 
 @exampled_command(
@@ -36,6 +42,12 @@ twinledger alarm list --twin pump-7 --closed --devnet D
 @click.option("--owner", metavar="MEMBER", help="Only twins of this member.")
 @click.option("--each", is_flag=True, help="List each alarm, not the newest of each twin and name.")
 @click.option("--closed", is_flag=True, help="List each closed alarm, with who closed it and why.")
+@click.option(
+    "--dismissed",
+    is_flag=True,
+    help="List those that ended without a closing: the readings did not bear them out, or their"
+    " recall was finished.",
+)
 @click.option(
     "--limit",
     type=click.IntRange(1, queries.PAGE_MAX),
@@ -61,42 +73,69 @@ def list_alarms(
     It reads the database of your member's mirror with your identity's rights.
     """
     where = AlarmFilter.of(**wanted)
-    query: Any = queries.page if each or where.closed else queries.groups
+    is_grouped = not (each or where.closed or where.dismissed)
+    query: Any = queries.groups if is_grouped else queries.page
     with mirror_reader(connection, files) as mirror:
+        mirror.await_alarms()
         page = mirror.ask(query, where, limit=limit, after=after)
+        seen = Timestamp(time.time_ns() // 1_000)
     if wants_json():
         print_json(page)
         return
+    state = "closed" if where.closed else "dismissed" if where.dismissed else "open"
     if not page.items:
-        click.echo(
-            f"There is no such {'closed' if where.closed else 'open'} alarm that you may read."
-        )
+        click.echo(f"There is no such {state} alarm that you may read.")
         return
     alarms = [getattr(it, "newest", it) for it in page.items]
-    columns, rows = ["TWIN", "NAME", "VERSION", "TIME", "VALUE", "RAISED BY"], []
-    for item, alarm in zip(page.items, alarms, strict=True):
-        rows.append([*_cells(alarm, full=full), *([] if item is alarm else [f"{item.count:,}"])])
-    more = ["CLOSED", "BY", "REASON"] if where.closed else [] if each else ["OPEN"]
-    print_table([*columns, *more], rows)
-    for sentence in dict.fromkeys(
-        f"{it.name}: {it.explanation}" for it in alarms if it.explanation
-    ):
-        click.echo(sentence)
+    _print_alarms(alarms, [it.count for it in page.items] if is_grouped else [], full=full)
     if page.next:
         click.echo(f"There are more; add --after {page.next}")
-    if not where.closed:
-        first = alarms[0]
-        step = next_command(
-            Step.CLOSE_ALARM, twin=first.twin_id, event=first.name, version=first.version
-        )
-        click.echo(f"To close the first row, and earlier alarms of its twin and name: `{step}`")
+    if state == "open":
+        step, values = sentences.closing_step(alarms[0], seen)
+        command = next_command(step, **values)
+        click.echo(f"To close the first row, and earlier alarms of its twin and name: `{command}`")
+
+
+def _print_alarms(alarms: list[RaisedAlarm], counts: list[int], *, full: bool) -> None:
+    columns = ["TWIN", "NAME", "VERSION", "TIME", "VALUE", "RAISED BY"]
+    rows = [_cells(it, full=full) for it in alarms]
+    if counts:
+        columns.append("OPEN")
+        rows = [[*row, f"{count:,}"] for row, count in zip(rows, counts, strict=True)]
+    if any(it.closing for it in alarms):
+        columns += ["CLOSED", "BY", "REASON"]
+        rows = [row + _closing_cells(it, full=full) for row, it in zip(rows, alarms, strict=True)]
+    if any(it.episode or sentences.status(it) for it in alarms):
+        columns += ["FOR", "PEAK", "STATUS"]
+        rows = [row + _episode_cells(it) for row, it in zip(rows, alarms, strict=True)]
+    print_table(columns, rows)
+    notes = [f"{it.name}: {it.explanation}" for it in alarms if it.explanation]
+    notes += [
+        f"{it.twin_id}, {it.name}: {sentences.correction(it)}" for it in alarms if it.correction
+    ]
+    for note in dict.fromkeys(notes):
+        print_sentence(note)
 
 
 def _cells(alarm: RaisedAlarm, *, full: bool) -> list[object]:
     value = None if alarm.value is None else value_text(alarm.value, full=full)
     cells: list[object] = [alarm.twin_id, alarm.name, alarm.version, time_text(alarm.time_us)]
-    cells += ["(large)" if alarm.value_left_out else value, ",".join(alarm.origin.authors)]
-    if closing := alarm.closing:
-        reason = value_text(closing.reason, full=full) if closing.reason else None
-        cells += [time_text(closing.origin.block_time_us), ",".join(closing.origin.authors), reason]
-    return cells
+    return [*cells, "(large)" if alarm.value_left_out else value, ",".join(alarm.origin.authors)]
+
+
+def _closing_cells(alarm: RaisedAlarm, *, full: bool) -> list[object]:
+    if (closing := alarm.closing) is None:
+        return [None] * 3
+    reason = value_text(closing.reason, full=full) if closing.reason else None
+    return [time_text(closing.origin.block_time_us), ",".join(closing.origin.authors), reason]
+
+
+def _episode_cells(alarm: RaisedAlarm) -> list[object]:
+    spell, status = alarm.episode, sentences.status(alarm) or None
+    if spell is None:
+        return [None, None, status]
+    return [
+        sentences.length(spell.held_us) if spell.held_us else None,
+        sentences.peak(spell) or None,
+        status,
+    ]

@@ -17,6 +17,7 @@ from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, member_of
+from twinledger.mirror.alarms import coverage
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.status_file import read_running
@@ -61,6 +62,14 @@ class MirrorReader:
         if not wants_json():  # there they are a part of the answer
             warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))
         return answer
+
+    def await_alarms(self) -> None:
+        """Waits a moment until the blocks that a running mirror has now show in its alarms."""
+        deadline, height = time.monotonic() + coverage.WAIT_S, None
+        while read_running(self.lake.folder.parent) and time.monotonic() < deadline:
+            if (height := self.ask(coverage.waits_for, height)) is None:
+                return
+            time.sleep(coverage.POLL_S)
 
     def _lake_head(self) -> Head:
         """A lake that cannot be opened fails only the questions that need it."""

@@ -445,11 +445,12 @@ class SyncTwins:
         name: PathName,
         *,
         through_version: Count | None = None,
+        seen_at: Time | None = None,
         reason: str = "",
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
     ) -> ClosedAlarms:
-        """Closes a twin's events of one name, each of which is an open alarm until then.
+        """Closes a twin's alarms of one name.
 
         See `Twins.close_alarm`.
         """
@@ -458,6 +459,7 @@ class SyncTwins:
                 twin_id,
                 name,
                 through_version=through_version,
+                seen_at=seen_at,
                 reason=reason,
                 authors=authors,
                 timeout_seconds=timeout_seconds,

@@ -1,4 +1,5 @@
 from twinledger.client.access import transferring as transferring
+from twinledger.client.alarms import ClosingRequest as ClosingRequest
 from twinledger.client.alarms import closing as closing
 from twinledger.client.approvals.approvals import declining as declining
 from twinledger.client.approvals.asker import Asker as Asker

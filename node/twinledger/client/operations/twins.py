@@ -326,12 +326,24 @@ def raise_event(
 
 @checked
 def close_alarm(
-    twin_id: TwinName, name: PathName, through_version: Count, reason: str = ""
+    twin_id: TwinName,
+    name: PathName,
+    through_version: Count,
+    reason: str = "",
+    *,
+    seen_at: Time | None = None,
 ) -> Operation:
-    """Closes a twin's events of one name, up to the one that made a version (protocol 2)."""
+    """Closes a twin's alarms of one name, up to the one that has a version (protocol 2).
+
+    An alarm without an event stays open if it arose after `seen_at`.
+    """
     return Operation(
         close_alarm=operation_pb2.CloseAlarm(
-            twin_id=twin_id, name=name, through_version=through_version, reason=reason
+            twin_id=twin_id,
+            name=name,
+            through_version=through_version,
+            reason=reason,
+            observed_at_us=optional_us(seen_at),
         )
     )
 

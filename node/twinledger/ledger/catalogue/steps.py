@@ -63,6 +63,7 @@ class Step(Enum):
 
     LIST_ALARMS = "alarm list --profile PROFILE"
     CLOSE_ALARM = "alarm close TWIN EVENT --through VERSION --profile PROFILE"
+    CLOSE_SEEN_ALARM = "alarm close TWIN EVENT --through VERSION --seen TIME --profile PROFILE"
 
     PUBLISH = "publish add MODEL --values VALUES --profile PROFILE"
     SET_PUBLIC_URL = "publish address --url URL --profile PROFILE"

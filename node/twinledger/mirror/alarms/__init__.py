@@ -1,4 +1,7 @@
-"""Raised events as alarms, which are open until somebody closes them with their own key.
+"""Alarms as people see them: episodes with their firings, and the events that have no episode.
 
-Read `answers`, then `queries`. `work_orders` finds the other kind of open work.
+Read `answers` and `sentences`, `access` (who may learn what), `listings` (the three tables that
+have alarms) and `descriptions` (a row becomes an answer), then `queries` with `coverage` (what a
+list may lack). `changes` serves webhooks, `exposure` adds up time out of range, and `work_orders`
+finds the other kind of open work.
 """

@@ -1,10 +1,16 @@
-"""The answers about alarms. Whether one is open is always that of the newest height."""
+"""The filter of alarms, and the answers. An alarm has the state of the newest height."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
+from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.twins.records import Origin
 from twinledger.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
 
@@ -15,6 +21,50 @@ NOTICES: Final = {
     NOTICE_UNRELATED: "A relationship was removed through which the rule {} reads or acts.",
 }
 """The meaning of each event that a rule with terms raises by itself, with a gap for the rule."""
+
+
+@dataclass(frozen=True, slots=True)
+class AlarmFilter:
+    """The alarms that meet all of some requirements. Make it with `of`."""
+
+    closed: bool = False
+    twin_id: str | None = None
+    name: str | None = None
+    rule: str | None = None
+    twins: Filter = EVERY_TWIN
+    dismissed: bool = False
+    writable: bool = False
+    """It may then leave out the twins of which the reader can write nothing."""
+
+    @classmethod
+    def of(
+        cls,
+        *,
+        closed: bool = False,
+        dismissed: bool = False,
+        twin_id: str | None = None,
+        name: str | None = None,
+        rule: str | None = None,
+        model: str | None = None,
+        owner: str | None = None,
+    ) -> "AlarmFilter":
+        """Takes an empty text as no requirement. Raises BAD_REQUEST, BAD_PATH or BAD_FILTER.
+
+        A model may be a short name, and includes its subtypes and later versions.
+        """
+        if closed and dismissed:
+            raise LedgerError(Code.BAD_REQUEST, "ask for either the closed or the dismissed alarms")
+        pairs = [("model", model), ("subtypes", "true")] if model else []
+        twins = filters.parse([*pairs, *([("owner", owner)] if owner else [])])
+        name = names.path(name, PATH_DEPTH_MAX) if name else None
+        return cls(closed, twin_id or None, name, rule or None, twins, dismissed)
+
+    @property
+    def states(self) -> tuple[AlarmState, ...]:
+        """The states that it asks for."""
+        if self.dismissed:
+            return AlarmState.UNFOUNDED, AlarmState.RESOLVED
+        return (AlarmState.CLOSED if self.closed else AlarmState.OPEN,)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,18 +83,71 @@ class AlarmClosing:
 
 
 @dataclass(frozen=True, slots=True)
-class RaisedAlarm:
-    """One raised event.
+class Spell:
+    """An episode, or a stretch that was not checked.
 
     Attributes:
-        version: The version that it gave the twin. A `close_alarm` through it closes this alarm,
-            and the earlier ones of its twin and name.
+        end_us: None while its last value holds.
+        held_us: Its length; without an end, up to its last reading.
+        confirmed: Whether readings, and not only a value that holds, span the rule's duration.
+        not_checked: The reason, if it is no episode; else empty.
+        in_part: Whether it borders on a time that is not checked for you. It has no peak then.
+    """
+
+    start_us: int
+    end_us: int | None
+    held_us: int = 0
+    peak: float | None = None
+    peak_us: int | None = None
+    unit: str = ""
+    gaps: int = 0
+    gap_us: int = 0
+    confirmed: bool = False
+    not_checked: str = ""
+    in_part: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlarmCorrection:
+    """The last correction of a reading that changed an alarm.
+
+    Attributes:
+        reason: Why, in the words of its authors.
+        origin: Who made it, and when.
+        before: The episode without the correction; None if there was none.
+    """
+
+    reason: str
+    origin: Origin
+    before: Spell | None
+
+
+@dataclass(frozen=True, slots=True)
+class RaisedAlarm:
+    """An episode with the events that its rule raised, or an event that has no episode.
+
+    `value` and `origin` are those of its newest event. Without any, `origin` has the block in which
+    it arose, and no transaction. `holds`, `episode` and `correction` are only for those who may
+    read the rule's inputs.
+
+    Attributes:
+        version: The twin's version at its newest event, or else when it arose. A `close_alarm`
+            through it closes this alarm, and the earlier ones of its twin and name.
         value: Its value; None if it has none, or if that is left out.
         value_left_out: Whether the value is too large for a list. The twin's history has it.
         time_us: The time of its cause if one was stated, else the block's.
         rule: The version of the rule that raised it; None if people or devices did.
-        explanation: A sentence, if a rule with terms raised it about itself; else empty.
-        closing: None while it is open.
+        explanation: A sentence, if it is about trouble with a rule; else empty.
+        closing: None unless it is closed.
+        alarm_id: It stays the same while the alarm changes. None for an event that no rule raised,
+            or that is not yet compared with the readings.
+        verdict: How the ledger's firings and the readings compare.
+        firings: The number of its events.
+        holds: Whether its condition still holds; None if that is not known.
+        episode: Its figures, by the corrected readings.
+        returned: Whether it was closed, and is open again because its condition went on.
+        is_private: Whether it rests on private samples.
+        summary: One sentence with its twin, name and figures.
     """
 
     twin_id: str
@@ -57,6 +160,17 @@ class RaisedAlarm:
     explanation: str
     origin: Origin
     closing: AlarmClosing | None
+    alarm_id: str | None = None
+    kind: Kind = Kind.EVENT
+    state: AlarmState = AlarmState.OPEN
+    verdict: Verdict = Verdict.NOT_CHECKED
+    firings: int = 1
+    holds: bool | None = None
+    episode: Spell | None = None
+    correction: AlarmCorrection | None = None
+    returned: bool = False
+    is_private: bool = False
+    summary: str = ""
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
@@ -73,3 +187,13 @@ class AlarmGroup:
 
     count: int
     newest: RaisedAlarm
+
+
+def without_private_values(alarm: RaisedAlarm) -> RaisedAlarm:
+    """Returns an alarm without the figures and times that it has from private samples."""
+    if not alarm.is_private:
+        return alarm
+    origin = replace(alarm.origin, observed_at_us=None)
+    alarm = replace(alarm, episode=None, correction=None, holds=None, origin=origin)
+    summary = f"{alarm.twin_id}: {alarm.name}, by private readings."
+    return replace(alarm, time_us=origin.block_time_us, summary=summary, explanation="")

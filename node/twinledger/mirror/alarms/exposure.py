@@ -8,19 +8,20 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
+from twinledger.mirror.alarms import access, coverage
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.coverage import Store, opened_stores
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.readings import Lookup, nearest
 from twinledger.mirror.episodes.sources import Inputs, block_time_us, inputs_of
 from twinledger.mirror.episodes.splices import OF_LAYER, episode_of
-from twinledger.mirror.episodes.stores import private_store, read_head
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading import rules
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, Page, is_series
+from twinledger.mirror.reading.answers import Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -28,37 +29,11 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 
 TWINS_MAX = 20_000
-_LAG_US: Final = 5 * SECOND_US
 _NAMED_MAX: Final = 5
 _UNDER_WAY: Final = "the mirror is still working on the readings"
 _NEAR: Final = f"""FROM episodes WHERE {OF_LAYER} AND start_us >= coalesce(
     (SELECT max(start_us) FROM episodes WHERE {OF_LAYER} AND start_us <= ?), 0)
     AND coalesce(end_us, {END_US}) > ? AND start_us < ?"""
-
-
-@dataclass(frozen=True, slots=True)
-class Spell:
-    """An episode, or a stretch that was not checked.
-
-    Attributes:
-        end_us: None while its last value holds.
-        held_us: Its length; without an end, up to its last reading.
-        confirmed: Whether readings, and not only a value that holds, span the rule's duration.
-        not_checked: The reason, if it is no episode; else empty.
-        in_part: Whether it borders on a time that is not checked for you. It has no peak then.
-    """
-
-    start_us: int
-    end_us: int | None
-    held_us: int = 0
-    peak: float | None = None
-    peak_us: int | None = None
-    unit: str = ""
-    gaps: int = 0
-    gap_us: int = 0
-    confirmed: bool = False
-    not_checked: str = ""
-    in_part: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,8 +124,8 @@ def time_out_of_range(
     check_limit(limit)
     paging = Paging.resume(view, after, ("time out of range", rule, twin_id), int)
     period = _period(view, from_us, to_us)
-    with private_store(view) as private:
-        subjects, warnings = _subjects(view, private, rule, twin_id)
+    with opened_stores(view) as stores:
+        subjects, warnings = _subjects(view, stores, rule, twin_id)
         _find_samples(view, subjects, period)
         every = [_exposure(view, it, period) for it in subjects]
     every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
@@ -185,8 +160,8 @@ def episodes(
     period, spells = _period(view, from_us, to_us), list[Spell]()
     if paging.position:
         period = Period(period.from_us, min(period.to_us, paging.position[0]))
-    with private_store(view) as private:
-        subjects, warnings = _subjects(view, private, rule, twin_id)
+    with opened_stores(view) as stores:
+        subjects, warnings = _subjects(view, stores, rule, twin_id)
         for it in subjects:
             for start_us, end_us, reason in it.blind:
                 if _common(period, Period(start_us, end_us)):
@@ -218,39 +193,25 @@ def _end(end_us: int) -> int | None:
 
 
 def _subjects(
-    view: View, private: Connection | None, rule: str, twin_id: str | None
+    view: View, stores: list[Store], rule: str, twin_id: str | None
 ) -> tuple[list[_Subject], list[str]]:
     """Returns the tracks of the twins that the reader sees, and the warnings about all of them."""
     rules.require_rule(view, rule)
     key = (rule, view.twin(twin_id).twin_id) if twin_id else (rule,)
     query = f"SELECT * FROM episode_tracks WHERE rule = ?{' AND twin_id = ?' * bool(twin_id)}"
-    subjects, warnings = dict[str, _Subject](), dict[str, None]()
-    if view.has_private_series and private is None:
-        warnings["Private series are not checked: that needs the folder of a running mirror."] = (
-            None
-        )
-    for store in filter(None, (view.connection, private)):
-        head = read_head(store)
-        lag_us = block_time_us(view, view.height) - block_time_us(view, head.height)
-        backlogs = all_rows(store, "SELECT count(*) FROM episode_tracks WHERE backlog != ''")[0][0]
-        is_valid = head.height > view.height or head.is_on_chain(view.connection)
-        if (
-            not is_valid
-            or head.unchecked > backlogs
-            or (head.height < view.height and lag_us > _LAG_US)
-        ):
-            warnings["The mirror has not yet checked the newest readings and rules."] = None
-        for track in map(Track.of_row, all_rows(store, query, *key) if is_valid else ()):
+    subjects, warnings = dict[str, _Subject](), coverage.lateness(view, stores)
+    for store in stores:
+        for track in map(Track.of_row, all_rows(store.connection, query, *key)):
             refuse_when_late(view.connection)
             if view.visibility.whole or view.visibility.knows(TwinId(track.twin_id)):
-                subjects[track.twin_id] = _Subject(store, track)
+                subjects[track.twin_id] = _Subject(store.connection, track)
     if len(subjects) > TWINS_MAX:
         raise LedgerError(Code.ANSWER_TOO_LARGE, f"{rule} has over {TWINS_MAX:,} twins; name one")
     if not subjects and not warnings:
         whom = twin_id or "any twin that you may see"
-        warnings[f"Nothing was checked: {rule} is no `when` that binds {whom}."] = None
+        warnings.append(f"Nothing was checked: {rule} is no `when` that binds {whom}.")
     _find_blind(view, [*subjects.values()])
-    return [*subjects.values()], [*warnings]
+    return [*subjects.values()], warnings
 
 
 def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
@@ -259,7 +220,7 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         refuse_when_late(view.connection)
         track = it.track
         inputs = inputs_of(view, condition_of(view, track.rule, track.rule_version), track.twin_id)
-        if not _may_read(view, track.twin_id, inputs):
+        if not access.reads_inputs(view, track.twin_id, inputs):
             it.blind = [(0, END_US, "you may not read the rule's inputs")]
             continue
         it.inputs = inputs
@@ -274,13 +235,6 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
     following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
     for (it, from_us, reason, _), later in zip(lost, following, strict=True):
         it.blind.append((from_us, later[0][0] if later else END_US, reason))
-
-
-def _may_read(view: View, twin_id: str, inputs: Inputs) -> bool:
-    second = inputs.condition.rule.second
-    keys = [(twin_id, RELATIONSHIP_PREFIX + it) for it in (second.relationships if second else ())]
-    keys += [(it.twin_id, it.key) for it in inputs.sources]
-    return view.visibility.whole or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
 
 
 def _find_samples(view: View, subjects: Sequence[_Subject], period: Period) -> None:

@@ -7,9 +7,9 @@ from fastapi import APIRouter, Depends, Path, Query, Request, Response
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror import bindings
+from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import queries as alarms
-from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
-from twinledger.mirror.alarms.queries import AlarmFilter
+from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm, Spell
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import time_of
@@ -19,8 +19,10 @@ from twinledger.mirror.trials.answers import RuleCheck, Trial
 from twinledger.portal.api.dependencies import (
     After,
     Asker,
+    From,
     Limit,
     Since,
+    To,
     TwinId,
     Until,
     escaping,
@@ -50,6 +52,8 @@ _EventName = Annotated[
     escaping(escape_path, "name", Query(None, description="Only events of this name."), str | None),
 ]
 _Rule = Annotated[str | None, Query(description="Only this rule, as `member/name`.")]
+_Member = Annotated[str, Path(description="The member that added it.", examples=["utility"])]
+_RuleName = Annotated[str, Path(description="Its name.", examples=["low-flow"])]
 
 
 @router.get("/rules", **describe(Page[RuleSummary]))
@@ -59,11 +63,7 @@ async def list_rules(asker: Asker, limit: Limit = 100, after: After = None) -> R
 
 
 @router.get("/rules/{member}/{name}", **describe(RuleSummary))
-async def get_rule(
-    asker: Asker,
-    member: Annotated[str, Path(description="The member that added it.", examples=["utility"])],
-    name: Annotated[str, Path(description="Its name.", examples=["low-flow"])],
-) -> Response:
+async def get_rule(asker: Asker, member: _Member, name: _RuleName) -> Response:
     """Returns a rule's versions with their texts, and the members that accepted them."""
     return await json_answer(await asker.ask(rules.get, f"{member}/{name}"))
 
@@ -104,6 +104,13 @@ async def list_rules_of_twin(asker: Asker, twin: TwinId) -> Response:
 
 async def _alarm_filter(
     closed: Annotated[bool, Query(description="The closed ones, and not the open ones.")] = False,
+    dismissed: Annotated[
+        bool,
+        Query(
+            description="Those that ended without a closing: the readings did not bear them out,"
+            " or their recall was finished."
+        ),
+    ] = False,
     twin_id: _Twin = None,
     name: _EventName = None,
     rule: _Rule = None,
@@ -113,7 +120,13 @@ async def _alarm_filter(
     owner: Annotated[str | None, Query(description="Only twins of this member.")] = None,
 ) -> AlarmFilter:
     return AlarmFilter.of(
-        closed=closed, twin_id=twin_id, name=name, rule=rule, model=model, owner=owner
+        closed=closed,
+        dismissed=dismissed,
+        twin_id=twin_id,
+        name=name,
+        rule=rule,
+        model=model,
+        owner=owner,
     )
 
 
@@ -124,10 +137,12 @@ _Alarms = Annotated[AlarmFilter, Depends(_alarm_filter)]
 async def list_alarms(
     asker: Asker, where: _Alarms, limit: Limit = 100, after: After = None
 ) -> Response:
-    """Returns the raised events that nobody has closed, those of the newest block first.
+    """Returns the open alarms, those of the newest block first.
 
+    An alarm is an episode of a rule with its events, or an event that has no episode.
     You get those whose path `event/NAME` you may read. A twin's `alarms/close` closes some.
     """
+    await coverage.wait(asker.mirror, asker.identity)
     page = await asker.ask(alarms.page, where, limit=limit, after=after)
     return await page_answer(asker.request, page)
 
@@ -140,7 +155,64 @@ async def list_alarm_groups(
 
     The group with the newest alarm is first, so one that gets a new alarm leaves the later pages.
     """
+    await coverage.wait(asker.mirror, asker.identity)
     page = await asker.ask(alarms.groups, where, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.get("/rules/{member}/{name}/time-out-of-range", **describe(exposure.Exposure))
+async def get_time_out_of_range(
+    asker: Asker,
+    member: _Member,
+    name: _RuleName,
+    twin: _Twin = None,
+    start: From = None,
+    to: To = None,
+    limit: Limit = 100,
+    after: After = None,
+) -> Response:
+    """Returns for how long a `when` held in a period: for all its twins, and for each.
+
+    It goes by the corrected readings and their own times, and counts short episodes too.
+    """
+    await coverage.wait(asker.mirror, asker.identity)
+    answer = await asker.ask(
+        exposure.time_out_of_range,
+        f"{member}/{name}",
+        twin_id=twin,
+        from_us=time_of("from", start),
+        to_us=time_of("to", to),
+        limit=limit,
+        after=after,
+    )
+    return await json_answer(answer)
+
+
+@router.get("/twins/{twin}/episodes/{member}/{name}", **describe(Page[Spell]))
+async def list_episodes(
+    asker: Asker,
+    twin: TwinId,
+    member: _Member,
+    name: _RuleName,
+    start: From = None,
+    to: To = None,
+    limit: Limit = 100,
+    after: After = None,
+) -> Response:
+    """Returns the stretches in which a `when` held for a twin, or was not checked.
+
+    The newest is first.
+    """
+    await coverage.wait(asker.mirror, asker.identity)
+    page = await asker.ask(
+        exposure.episodes,
+        f"{member}/{name}",
+        twin,
+        from_us=time_of("from", start),
+        to_us=time_of("to", to),
+        limit=limit,
+        after=after,
+    )
     return await page_answer(asker.request, page)
 
 

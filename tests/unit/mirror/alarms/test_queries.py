@@ -13,7 +13,8 @@ from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.queries import AlarmFilter
+from twinledger.mirror.alarms.answers import AlarmFilter
+from twinledger.mirror.alarms.coverage import UNDER_WAY
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import driver_of
 from twinledger.mirror.reading.view import View
@@ -117,8 +118,8 @@ def test_a_mistyped_filter_is_refused_or_gets_a_warning(mirrored):
         with refused(code):
             listed(mirrored.database, **where)
     for where in ({"name": "hto"}, {"owner": "hto"}, {"model": "hto"}):
-        (warning,) = ask(mirrored.database, ADMIN, queries.page, AlarmFilter.of(**where)).warnings
-        assert "hto" in warning
+        warnings = ask(mirrored.database, ADMIN, queries.page, AlarmFilter.of(**where)).warnings
+        assert ("hto" in warnings[0], warnings[1:]) == (True, (UNDER_WAY,))  # no keeper runs
 
 
 @pytest.mark.slow

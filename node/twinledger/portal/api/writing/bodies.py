@@ -129,11 +129,13 @@ class AlarmsToClose:
 
     Attributes:
         through_version: The `version` of the newest that you have seen. Later ones stay open.
+        seen_at: When you listed them. Alarms without an event that arose later stay open.
     """
 
     name: str
     through_version: int
     reason: str = ""
+    seen_at: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

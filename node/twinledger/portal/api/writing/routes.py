@@ -217,8 +217,9 @@ async def offer_twin(write: Write, body: bodies.NewOwner) -> Response:
 )
 async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
     """Closes the twin's alarms of one name."""
-    action = agreements.close_alarm(write.twin_id, body.name, body.through_version, body.reason)
-    return await _change(write, action)
+    closing = body.name, body.through_version, body.reason
+    seen_at_us = bodies.time_us_of("seen_at", body.seen_at)
+    return await _change(write, agreements.close_alarm(write.twin_id, *closing, seen_at_us))
 
 
 @write_route("POST /approvals/{number}/approve", bodies.Approving, {"hash": _HASH})

@@ -3,7 +3,8 @@
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt, connect, operations
 from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import acceptance, check_approval, proposal_to_vote_on
-from twinledger.client.internal.writing import closing, declining, writer_of
+from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.portal.signing.actions import Action, present
 
@@ -64,11 +65,15 @@ def accept_rule(version: str) -> Action:
     return Action(build)
 
 
-def close_alarm(twin_id: str, name: str, through_version: int, reason: str = "") -> Action:
-    """Closes a twin's alarms of one name, up to the one that made a version."""
+def close_alarm(
+    twin_id: str, name: str, through_version: int, reason: str = "", seen_at_us: int | None = None
+) -> Action:
+    """Closes a twin's alarms of one name, up to the one that has a version."""
+    seen_at = None if seen_at_us is None else Timestamp(seen_at_us)
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        request = escape_twin_id(twin_id), escape_path(name), through_version, reason
+        names = escape_twin_id(twin_id), escape_path(name)
+        request = ClosingRequest(*names, through_version, reason, seen_at)
         return [(await closing(writer_of(ledger), request, None))[0]]
 
     return Action(build)

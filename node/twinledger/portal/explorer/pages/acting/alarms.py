@@ -7,8 +7,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.answers import AlarmClosing, AlarmGroup, RaisedAlarm
-from twinledger.mirror.alarms.queries import AlarmFilter
+from twinledger.mirror.alarms.answers import AlarmClosing, AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.reading import consortium, contents, details
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View

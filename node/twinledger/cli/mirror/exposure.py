@@ -1,0 +1,146 @@
+"""`twinledger alarm time` and `alarm episodes`: when and for how long a rule's condition held."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import click
+
+from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.completion import twin_argument
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_table,
+    time_text,
+    wants_json,
+)
+from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.names import member_of
+from twinledger.mirror.alarms import exposure, sentences
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.exposure import Exposure, TwinExposure
+from twinledger.mirror.reading.paging import PAGE_MAX
+from twinledger.proofs.wording.phrases import plural
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+
+
+def _period_options(command: Command) -> Command:
+    options = [
+        click.option(
+            "--from", "from_us", callback=time_of, metavar="TIME", help="Only from this time on."
+        ),
+        click.option(
+            "--to", "to_us", callback=time_of, metavar="TIME", help="Only before this time."
+        ),
+        click.option(
+            "--limit",
+            type=click.IntRange(1, PAGE_MAX),
+            default=50,
+            show_default=True,
+            metavar="N",
+            help="List at most so many rows.",
+        ),
+        click.option("--after", metavar="CURSOR", help="Continue a list, where it said so."),
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def _full_name(mirror: MirrorReader, rule: str) -> str:
+    return rule if "/" in rule else f"{member_of(mirror.identity)}/{rule}"
+
+
+def _minutes(span_us: int) -> str:
+    """A few seconds must not look like nothing."""
+    minutes = f"{span_us / MINUTE_US:,.1f}".removesuffix(".0")
+    return "<0.1" if span_us and minutes == "0" else minutes
+
+
+@exampled_command(
+    example="""
+twinledger alarm time cold --from 2026-03-01T00:00Z --to 2026-04-01T00:00Z --devnet D
+twinledger alarm time maker/cold --twin box-5 --from now-7d --devnet D
+"""
+)
+@click.argument("rule")
+@click.option(
+    "--twin", "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), help="Only this twin."
+)
+@_period_options
+@mirror_options
+def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None:
+    """Adds up for how long the condition of a RULE held, for each twin that it binds.
+
+    It goes by the corrected readings and their own times, and counts episodes that are too short
+    for an alarm too. It reads the database of your member's mirror with your identity's rights.
+    """
+    with mirror_reader(connection, files) as mirror:
+        mirror.await_alarms()
+        answer = mirror.ask(exposure.time_out_of_range, _full_name(mirror, rule), **wanted)
+    if wants_json():
+        print_json(answer)
+        return
+    print_sentence(_total(answer))
+    if answer.items:
+        rows = [
+            (it.twin_id, _minutes(it.held_us), it.episodes, _remarks(it)) for it in answer.items
+        ]
+        print_table(("TWIN", "MINUTES", "EPISODES", "REMARKS"), rows)
+    if answer.next:
+        click.echo(f"There are more; add --after {answer.next}")
+
+
+def _total(answer: Exposure) -> str:
+    if answer.affected:
+        length = "at least " * (not answer.complete) + sentences.length(answer.held_us)
+        twins = f"{answer.affected:,} of {plural(answer.twins, 'twin')}"
+        return f"The condition of {answer.rule} held for {length}, on {twins}."
+    if answer.complete:
+        return f"The condition of {answer.rule} never held on {plural(answer.twins, 'twin')}."
+    return f"Whether the condition of {answer.rule} held is not known: not all was checked."
+
+
+def _remarks(it: TwinExposure) -> str | None:
+    remarks = [f"not fully checked, since {reason}" for reason in it.not_checked]
+    if it.unconfirmed_us:
+        remarks.append(f"and perhaps {_minutes(it.unconfirmed_us)} since its last reading")
+    if it.recorded_held_us is not None:
+        remarks.append(f"{_minutes(it.recorded_held_us)} without corrections")
+    return "; ".join(remarks) or None
+
+
+@exampled_command(example="twinledger alarm episodes cold box-5 --from now-7d --devnet D")
+@click.argument("rule")
+@twin_argument
+@_period_options
+@mirror_options
+def episodes(rule: str, twin_id: str, connection: Connection, files: Files, **wanted: Any) -> None:
+    """Lists the stretches in which the condition of a RULE held for a TWIN, the newest first.
+
+    Stretches that were not checked are listed too. It reads the database of your member's mirror
+    with your identity's rights.
+    """
+    with mirror_reader(connection, files) as mirror:
+        mirror.await_alarms()
+        page = mirror.ask(exposure.episodes, _full_name(mirror, rule), twin_id, **wanted)
+    if wants_json():
+        print_json(page)
+    elif page.items:
+        print_table(("START", "END", "MINUTES", "PEAK", "REMARKS"), map(_cells, page.items))
+        if page.next:
+            click.echo(f"There are more; add --after {page.next}")
+    else:
+        click.echo("Not all was checked." if page.warnings else "No reading met the condition.")
+
+
+def _cells(it: Spell) -> tuple[object, ...]:
+    period = time_text(it.start_us or None), time_text(it.end_us)
+    figures = (None, None) if it.not_checked else (_minutes(it.held_us), sentences.peak(it) or None)
+    return *period, *figures, sentences.remarks(it) or None

@@ -1,0 +1,65 @@
+"""Who may learn what of an alarm, beyond the right to read event/NAME of its twin.
+
+Its figures are for those who may read all inputs of its rule. An alarm of private samples exists
+only for those who may read each sample that has a part in it.
+"""
+
+from functools import partial
+
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.alarm_rows import Alarm
+from twinledger.mirror.episodes.sources import Inputs, inputs_of
+from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import EVENTS
+
+
+def inputs_for(view: View, twin_id: str, rule: str, version: int) -> Inputs:
+    """Returns what a version reads of a twin, with the periods that the reader cannot have."""
+    load = partial(inputs_of, view, condition_of(view, rule, version), twin_id)
+    return view.once((inputs_for, twin_id, rule, version), load)
+
+
+def reads_inputs(view: View, twin_id: str, inputs: Inputs) -> bool:
+    """Returns whether the access rules let the reader read all of them."""
+    second = inputs.condition.rule.second
+    keys = [(twin_id, RELATIONSHIP_PREFIX + it) for it in (second.relationships if second else ())]
+    keys += [(it.twin_id, it.key) for it in inputs.sources]
+    return view.visibility.whole or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
+
+
+def reads_figures(view: View, row: Alarm) -> bool:
+    """Returns whether the reader may have the figures of an alarm that it may see."""
+    return view.visibility.whole or reads_inputs(
+        view, row.twin_id, inputs_for(view, row.twin_id, row.rule, row.rule_version)
+    )
+
+
+def reads_event(view: View, row: Alarm) -> bool:
+    """Returns whether the reader may read the events of an alarm's twin and name."""
+    key = f"{EVENTS}/{row.name}"
+    return view.visibility.whole or view.visibility.reads(TwinId(row.twin_id), key)
+
+
+def is_ahead(view: View, row: Alarm) -> bool:
+    """Returns whether a row rests on later blocks than the view has, as a private one may."""
+    if max(row.height, row.corrected_height) > view.newest_height:
+        return True
+    query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND version = ?"
+    closing = row.twin_id, row.closed_version
+    return bool(row.closed_version) and not all_rows(view.connection, query, *closing)
+
+
+def sees_private(view: View, row: Alarm) -> bool:
+    """Returns whether the reader may know of a row of the private tables."""
+    if row.height > view.newest_height or not reads_event(view, row):
+        return False
+    inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
+    lost = (period for source in inputs.sources for period in source.lost)
+    return (
+        reads_inputs(view, row.twin_id, inputs)
+        and any(it.bound for it in inputs.sources)
+        and not any(row.basis_us < to_us and from_us < row.to_us for from_us, to_us, _ in lost)
+    )

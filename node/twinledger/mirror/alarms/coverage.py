@@ -1,0 +1,142 @@
+"""How far the readings are checked for a reader, and so what a list of alarms may lack."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+import asyncio
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import first_few
+from twinledger.mirror.alarms import access
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.pieces import State
+from twinledger.mirror.episodes.sources import PRUNED, block_time_us
+from twinledger.mirror.episodes.stores import Head, private_store, read_head
+from twinledger.mirror.reading import hidden_parameters
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
+
+WAIT_S: Final = 3.0
+"""For how long a question about alarms waits for the newest readings to be checked."""
+POLL_S: Final = 0.05
+UNDER_WAY: Final = "The mirror has not yet checked all readings, so alarms may still change."
+_NO_FOLDER: Final = (
+    "Private series are not checked: that needs the mirror's folder and its primary database."
+)
+_ONLY_FOR_READERS: Final = "Alarms of private series are listed only for their readers."
+_LAG_US: Final = 5 * SECOND_US
+_AWAITED_MAX: Final = 200
+"""A longer backlog does not end while anybody waits."""
+_TRACKS_EXAMINED: Final = 50
+_NAMED_MAX: Final = 5
+
+
+class Store(NamedTuple):
+    """A snapshot of the public or of the private tables of episodes."""
+
+    connection: Connection
+    head: Head
+    is_private: bool
+
+
+@contextmanager
+def opened_stores(view: View) -> Iterator[list[Store]]:
+    """Yields the stores that belong to the view's chain, the public one first."""
+    with private_store(view) as private:
+        connections = [view.connection]
+        # The twins that are looked up next give away which of them have private alarms.
+        if private is not None and hidden_parameters.hide(view.connection):
+            connections.append(private)
+        stores = (Store(it, read_head(it), it is private) for it in connections)
+        yield [
+            it
+            for it in stores
+            if it.head.height > view.newest_height or it.head.is_on_chain(view.connection)
+        ]
+
+
+def _heads(view: View, stores: list[Store]) -> list[Head]:
+    """Returns how far each store that has anything to do has come."""
+    if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
+        return []
+    heads = {it.is_private: it.head for it in stores}
+    return [heads.get(it, Head()) for it in {False, view.has_private_series}]
+
+
+def waits_for(view: View, height: int | None = None) -> int | None:
+    """Returns a height, by default the view's, if its readings are about to be checked."""
+    height = view.height if height is None else height
+    with opened_stores(view) as stores:
+        heads = _heads(view, stores)
+    is_near = any(it.height < height or 0 < it.unchecked <= _AWAITED_MAX for it in heads)
+    return height if is_near else None
+
+
+async def wait(mirror: Mirror, identity: str) -> None:
+    """Waits a moment until the blocks that a mirror has now show in its alarms."""
+    until_s, height = time.monotonic() + WAIT_S, None
+    while not mirror.follower.progress.episodes_problem and time.monotonic() < until_s:
+        if (height := await mirror.ask(identity, waits_for, height)) is None:
+            return
+        await asyncio.sleep(POLL_S)
+
+
+def lateness(view: View, stores: list[Store]) -> list[str]:
+    """Returns a warning if blocks or twins wait to be checked. It ignores the tracks' backlogs."""
+    heads, query = _heads(view, stores), "SELECT count(*) FROM episode_tracks WHERE backlog != ''"
+    if heads and view.has_private_series and not any(it.is_private for it in stores):
+        return [_NO_FOLDER]
+    due_us = view.visibility.time_us - _LAG_US
+    is_late = any(
+        it.height < view.height and (not it.height or block_time_us(view, it.height + 1) < due_us)
+        for it in heads
+    ) or any(
+        it.head.unchecked and it.head.unchecked > all_rows(it.connection, query)[0][0]
+        for it in stores
+    )
+    return [UNDER_WAY] if is_late else []
+
+
+def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | None) -> list[str]:
+    """Returns why a list may lack alarms. It does not depend on whether any is hidden."""
+    wanted = {name: it for name, it in (("twin_id", twin_id), ("rule", rule)) if it}
+    where = " AND ".join([*(f"{it} = ?" for it in wanted), "1 = 1"])
+    notes = lateness(view, stores)
+    for store in stores:
+        query = f"SELECT 1 FROM episode_tracks WHERE {where} AND backlog != '' LIMIT 1"
+        if store.head.unchecked and all_rows(store.connection, query, *wanted.values()):
+            notes.append(UNDER_WAY)
+        if store.is_private or twin_id:
+            query = f"""SELECT twin_id, rule, rule_version FROM episode_tracks WHERE {where}
+                LIMIT {_TRACKS_EXAMINED + 1}"""
+            notes += _blind_spots(view, store, all_rows(store.connection, query, *wanted.values()))
+    return [*dict.fromkeys(notes)]
+
+
+def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -> Iterator[str]:
+    if len(tracks) > _TRACKS_EXAMINED:
+        yield _ONLY_FOR_READERS
+        return
+    query = f"""SELECT DISTINCT reason FROM episodes
+        WHERE twin_id = ? AND rule = ? AND NOT as_recorded AND state = '{State.UNKNOWN}'"""
+    reasons: dict[str, dict[str, None]] = {}
+    for twin_id, rule, version in tracks:
+        if not (view.visibility.whole or view.visibility.knows(TwinId(twin_id))):
+            continue
+        inputs = access.inputs_for(view, twin_id, rule, version)
+        if not inputs.condition.names:
+            continue
+        own = {why for it in inputs.sources for _, _, why in it.lost if store.is_private}
+        if not access.reads_inputs(view, twin_id, inputs):
+            own = {"you may not read the rule's inputs"} if store.is_private else set()
+        elif not own:
+            own = {it for (it,) in all_rows(store.connection, query, twin_id, rule)}
+        for reason in own - {PRUNED}:  # which has a warning of its own
+            reasons.setdefault(reason, {})[twin_id] = None
+    for reason, twin_ids in sorted(reasons.items()):
+        yield f"Not fully checked, since {reason}: {first_few([*twin_ids], _NAMED_MAX)}."

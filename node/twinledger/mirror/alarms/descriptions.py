@@ -1,0 +1,141 @@
+"""Makes the answer for a raised event or for a row of `episode_alarms`, by the reader's rights."""
+
+from dataclasses import replace
+from typing import Final
+
+from sqlalchemy import select
+
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.transaction import TransactionId
+from twinledger.mirror.alarms import access, sentences
+from twinledger.mirror.alarms.answers import (
+    NOTICES,
+    AlarmClosing,
+    AlarmCorrection,
+    RaisedAlarm,
+    Spell,
+)
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.values import origin_of
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql import large_values, rights
+from twinledger.mirror.reading.sql.periods import ALWAYS
+from twinledger.mirror.reading.sql.private import changes
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.records import Origin
+from twinledger.twins.rules.records import version_name
+
+_ALARMS: Final = schema.alarms.c
+_SKIPPED: Final = (
+    "The rule {} has skipped related twins; its firings say why."
+    " Remove the cause, then finish with `rule trigger`."
+)
+
+
+def of_event(view: View, twin_id: str, version: int) -> RaisedAlarm:
+    """Returns the event that gave a twin a version. It must exist, and be readable."""
+    return _summed_up(_event(view, twin_id, version))
+
+
+def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
+    """Returns an alarm that the reader may see."""
+    alarm = _event(view, row.twin_id, row.version) if row.firings else _unfired(view, row)
+    is_closed = row.state == AlarmState.CLOSED
+    alarm = replace(
+        alarm,
+        closing=_closing(view, row.twin_id, row.closed_version) if is_closed else None,
+        alarm_id=row.alarm_id,
+        kind=Kind(row.kind),
+        state=AlarmState(row.state),
+        verdict=Verdict(row.verdict),
+        firings=row.firings,
+        returned=row.state == AlarmState.OPEN and row.closed_version is not None,
+        is_private=is_private,
+    )
+    if row.kind != Kind.EVENT and access.reads_figures(view, row):
+        alarm = replace(
+            alarm,
+            holds=None if row.holds is None else bool(row.holds),
+            episode=_episode(row),
+            correction=_correction(view, row) if row.corrected_height else None,
+        )
+        if row.kind == Kind.FAILURE and row.reason:
+            alarm = replace(alarm, explanation=f"The rule {alarm.rule} failed: {row.reason}.")
+    return _summed_up(alarm)
+
+
+def _summed_up(alarm: RaisedAlarm) -> RaisedAlarm:
+    return replace(alarm, summary=sentences.summary(alarm))
+
+
+def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:
+    columns = (each for each in _ALARMS if each.name not in ("text", "json"))
+    json = large_values.small(_ALARMS.json).label("json")
+    row = view.row(select(*columns, json).filter_by(twin_id=twin_id, version=version))
+    rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
+    has_value = row.json is not None and large_values.may_decode(view, row.json)
+    value, origin = large_values.decode(view, row.json) if has_value else None, origin_of(row)
+    is_notice = row.rule and value == row.authors  # a device could raise the same name
+    return RaisedAlarm(
+        twin_id=row.twin_id,
+        name=row.name,
+        version=row.version,
+        value=value,
+        value_left_out=row.type is not None and not has_value,
+        time_us=origin.effective_time_us,
+        rule=row.authors if row.rule else None,
+        explanation=NOTICES.get(row.name, "").format(row.authors) if is_notice else "",
+        origin=origin,
+        closing=_closing(view, twin_id, row.closed_version) if row.closed else None,
+        state=AlarmState.CLOSED if row.closed else AlarmState.OPEN,
+    )
+
+
+def _unfired(view: View, row: Alarm) -> RaisedAlarm:
+    rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
+    rule = version_name(row.rule, row.rule_version)
+    trouble = {Kind.RECALL: _SKIPPED, Kind.FAILURE: "The rule {} failed on this twin."}
+    source = TransactionId(b""), (IdentityName(rule),)
+    return RaisedAlarm(
+        twin_id=row.twin_id,
+        name=row.name,
+        version=row.version,
+        value=None,
+        value_left_out=False,
+        time_us=row.time_us,
+        rule=rule,
+        explanation=trouble.get(Kind(row.kind), "").format(rule),
+        origin=Origin(*source, row.time_us, row.block_time_us, row.height, 0),
+        closing=None,
+    )
+
+
+def _closing(view: View, twin_id: str, version: int | None) -> AlarmClosing | None:
+    """The private tables may know of a closing that the view does not have yet."""
+    row = view.row(select(schema.alarm_closings).filter_by(twin_id=twin_id, version=version))
+    return AlarmClosing(row.version, row.reason, origin_of(row)) if row else None
+
+
+def _episode(row: Alarm) -> Spell | None:
+    if row.start_us is None:
+        return None
+    figures = row.held_us or 0, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
+    return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
+
+
+def _correction(view: View, row: Alarm) -> AlarmCorrection | None:
+    before, height = None, row.corrected_height
+    if row.recorded_start_us is not None:
+        period = row.recorded_start_us, row.recorded_end_us, row.recorded_held_us or 0
+        before = Spell(*period, row.recorded_peak, unit=row.unit, confirmed=True)
+    for source in access.inputs_for(view, row.twin_id, row.rule, row.rule_version).sources:
+        name = source.key.removeprefix(SERIES_PREFIX)
+        query = select(schema.corrections).filter_by(twin_id=source.twin_id, series=name)
+        if is_series(source.key) and (it := view.row(query.filter_by(height=height).limit(1))):
+            return AlarmCorrection(it.reason, origin_of(it), before)
+        series, position = [source.bound] if source.bound else [], (height, 0, "")
+        for _, change in changes.newest(view, series, ALWAYS, position, 1, after_height=height - 1):
+            return AlarmCorrection(change.reason, change.origin, before)
+    return None

@@ -1,0 +1,282 @@
+"""The tables that have alarms. Each gives those that a reader wants and may see, the newest first.
+
+An event is in `Events` until the mirror has compared it with the readings, and then a part of a row
+of `PublicRows`. One that no rule raised stays in `Events`.
+"""
+
+import heapq
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain, islice, repeat
+from operator import attrgetter
+from typing import Any, Final, NamedTuple, Protocol
+
+from sqlalchemy import (
+    BigInteger,
+    Connection,
+    Row,
+    Select,
+    and_,
+    case,
+    false,
+    func,
+    literal,
+    select,
+    tuple_,
+)
+
+from twinledger.mirror.alarms import access
+from twinledger.mirror.alarms.answers import AlarmFilter
+from twinledger.mirror.alarms.coverage import Store
+from twinledger.mirror.database import episode_schema, schema
+from twinledger.mirror.database.connecting import refuse_when_late
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
+from twinledger.mirror.reading.filtering import model_scope
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import EVENTS
+
+_ALARMS: Final = schema.alarms.c
+_COUNTS: Final = schema.alarm_counts.c
+_ROWS: Final = episode_schema.alarms.c
+_GROUP: Final = ("twin_id", "name", "closed", "rule")
+_ORDER: Final = ("height", "twin_id", "version")
+_BATCHES: Final = (4, 32, 256)
+"""The rows of the first fetch, the second, and all later ones."""
+_PRIVATE_COUNTED: Final = 500
+
+
+class Key(NamedTuple):
+    """An alarm's position in every list. The id of an event is empty."""
+
+    height: int
+    twin_id: str
+    version: int
+    alarm_id: str = ""
+
+
+class Entry(NamedTuple):
+    """An alarm, with its row if it has one."""
+
+    key: Key
+    name: str
+    row: Alarm | None = None
+    is_private: bool = False
+
+
+class Listing(Protocol):
+    """One table. It reads rows only as they are taken."""
+
+    def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
+        """Yields the alarms below a position. Only the first `count` may be taken."""
+
+    def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
+        """Yields at least those among them that are the newest of their twin and name."""
+
+    def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
+        """Returns the number of alarms in at most so many rows, and whether there may be more."""
+
+
+def listings_of(view: View, stores: list[Store]) -> list[Listing]:
+    """Returns the tables of a view."""
+    rows = [
+        PrivateRows(view, it.connection) if it.is_private else PublicRows(view) for it in stores
+    ]
+    return [Events(view, any(not it.is_private for it in stores)), *rows]
+
+
+def merged(streams: Iterable[Iterator[Entry]]) -> Iterator[Entry]:
+    """Yields the entries of some streams, the newest first."""
+    return heapq.merge(*streams, key=attrgetter("key"), reverse=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Events:
+    """Filters and rights apply to the groups in `alarm_counts`, so a flood costs a list nothing."""
+
+    view: View
+    has_tracks: bool
+
+    def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
+        """Merges the groups below the position with those that earlier pages have reached."""
+        heads = [*islice(_fetched(self.view.connection, self._groups(where), position), count)]
+        if position:
+            alike = (_ALARMS[it] == _COUNTS[it] for it in _GROUP)
+            rest = _before(position, self._judged(), *alike).limit(1)
+            height, version = (
+                rest.with_only_columns(_ALARMS[it]).label(it) for it in ("height", "version")
+            )
+            query = self._groups(where)
+            query = query.with_only_columns(
+                height, _COUNTS.twin_id, version, *[*query.selected_columns][len(_ORDER) :]
+            )
+            query = query.where(_COUNTS.height >= position.height, ~_is_below(_COUNTS, position))
+            begun = query.subquery()
+            ordered = select(begun).order_by(*(begun.c[it].desc() for it in _ORDER))
+            heads += self.view.rows(ordered.where(begun.c.height.is_not(None)).limit(count))
+        return merged(self._from(where, it, count) for it in heads)
+
+    def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
+        """Yields the newest event of each twin, name and rule."""
+        for it in _fetched(self.view.connection, self._groups(where), position):
+            yield Entry(Key(it.height, it.twin_id, it.version), it.name)
+
+    def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
+        """Counts events one by one only where a part of a group has been compared."""
+        judged = self._judged()
+        rest = select(func.count()).where(
+            *(_ALARMS[it] == _COUNTS[it] for it in _GROUP), _ALARMS.version > judged
+        )
+        count = case((judged == 0, _COUNTS["count"]), else_=rest.scalar_subquery()).label("events")
+        counts = self._groups(where).with_only_columns(count).limit(most).subquery().c.events
+        total, rows = self.view.row(select(func.coalesce(func.sum(counts), 0), func.count()))
+        return int(total), rows == most
+
+    def _judged(self) -> Sql:
+        """Returns the version up to which a group's events are parts of rows."""
+        if not self.has_tracks:
+            return literal(0, BigInteger)
+        track = episode_schema.tracks
+        query = select(track.c.judged_version).correlate_except(track)
+        query = query.where(track.c.twin_id == _COUNTS.twin_id, track.c.rule == _COUNTS.rule)
+        return func.coalesce(query.scalar_subquery(), 0)
+
+    def _groups(self, where: AlarmFilter) -> Select[Any]:
+        judged, columns = self._judged(), (_COUNTS[it] for it in (*_ORDER, "name", "rule"))
+        query = select(*columns, judged.label("judged")).where(
+            false() if where.dismissed else _COUNTS.closed == where.closed, _COUNTS.version > judged
+        )
+        return query.where(*_wanted(_COUNTS, where), *_allowed(self.view, _COUNTS, where))
+
+    def _from(self, where: AlarmFilter, head: Row[Any], count: int) -> Iterator[Entry]:
+        """Yields a group's events from one on. It reads only once that one is taken."""
+        key = Key(head.height, head.twin_id, head.version)
+        yield Entry(key, head.name)
+        group = (head.twin_id, head.name, where.closed, head.rule)
+        alike = (_ALARMS[name] == it for name, it in zip(_GROUP, group, strict=True))
+        for row in self.view.rows(_before(key, head.judged, *alike).limit(count)):
+            yield Entry(Key(*row), head.name)
+
+
+@dataclass(frozen=True, slots=True)
+class PublicRows:
+    """The database's `episode_alarms`."""
+
+    view: View
+
+    def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
+        """Yields them by an index."""
+        del count
+        return _rows(self.view.connection, where, position, _allowed(self.view, _ROWS, where))
+
+    def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
+        """Lets the database skip the others."""
+        other = alias(episode_schema.alarms, "newer").c
+        alike = ("state", "twin_id", "name", *["rule"] * bool(where.rule))
+        newer = select(other.height).where(*(other[it] == _ROWS[it] for it in alike))
+        conditions = [~newer.where(other.height > _ROWS.height).exists()]
+        conditions += _allowed(self.view, _ROWS, where)
+        return _rows(self.view.connection, where, position, conditions)
+
+    def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
+        """Counts rows."""
+        query = select(_ROWS.height).where(_ROWS.state.in_([*map(str, where.states)]))
+        query = query.where(*_wanted(_ROWS, where), *_allowed(self.view, _ROWS, where))
+        count = self.view.scalar(select(func.count()).select_from(query.limit(most).subquery()))
+        return count, count == most
+
+
+@dataclass(frozen=True, slots=True)
+class PrivateRows:
+    """The `episode_alarms` of the private file, which cannot be joined with the database."""
+
+    view: View
+    store: Connection
+
+    def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
+        """Drops hidden rows before anything is counted or cut off, so they move no cursor."""
+        del count
+        return self.heads(where, position)
+
+    def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
+        """Yields all, since the newest of a group may be hidden."""
+        for it in _rows(self.store, where, position, []):
+            refuse_when_late(self.view.connection)
+            if it.row and self._fits(where, it.row) and access.sees_private(self.view, it.row):
+                yield it._replace(is_private=True)
+
+    def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
+        """Counts fewer rows than the other tables, because each costs a look at its rights."""
+        most = min(most, _PRIVATE_COUNTED)
+        count = sum(1 for _ in islice(self.heads(where, None), most))
+        return count, count == most
+
+    def _fits(self, where: AlarmFilter, row: Alarm) -> bool:
+        if where.twins == EVERY_TWIN:
+            return True
+        query = select(_is_of(self.view, literal(row.twin_id), where.twins))
+        return bool(self.view.once((where.twins, row.twin_id), partial(self.view.scalar, query)))
+
+
+def _rows(
+    store: Connection, where: AlarmFilter, position: Key | None, conditions: list[Sql]
+) -> Iterator[Entry]:
+    def of_state(state: AlarmState) -> Iterator[Entry]:
+        query = select(episode_schema.alarms).where(_ROWS.state == str(state))
+        query = query.where(*_wanted(_ROWS, where), *conditions)
+        for row in map(Alarm._make, _fetched(store, query, position)):
+            yield Entry(Key(row.height, row.twin_id, row.version, row.alarm_id), row.name, row)
+
+    return merged(map(of_state, where.states))
+
+
+def _fetched(store: Connection, query: Select[Any], position: Key | None) -> Iterator[Row[Any]]:
+    """Yields the rows of a query below a position, the newest first, in growing batches."""
+    columns = query.selected_columns
+    order = [it for it in Key._fields if it in columns]
+    query = query.order_by(*(columns[it].desc() for it in order))
+    for size in chain(_BATCHES, repeat(_BATCHES[-1])):
+        rest = query.where(_is_below(columns, position)) if position else query
+        rows = store.execute(rest.limit(size)).all()
+        yield from rows
+        if len(rows) < size:
+            return
+        position = Key(*(getattr(rows[-1], it) for it in order))
+
+
+def _before(position: Key, judged: Sql | int, *of_group: Sql) -> Select[Any]:
+    """Returns the query for the keys of one group's events below a position, the newest first."""
+    query: Select[Any] = select(*(_ALARMS[it] for it in _ORDER))
+    # As an expression, the version does not draw the database to all of the twin's events.
+    query = query.where(*of_group, _is_below(_ALARMS, position), _ALARMS.version + 0 > judged)
+    return query.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
+
+
+def _is_below(columns: Any, position: Key) -> Sql:
+    order = [it for it in Key._fields if it in columns]
+    own = tuple_(*(columns[it] for it in order))
+    start = tuple_(*(literal(getattr(position, it), columns[it].type) for it in order))
+    is_tie_below = position.alarm_id and "alarm_id" not in order
+    return and_(columns.height <= position.height, own <= start if is_tie_below else own < start)
+
+
+def _wanted(columns: Any, where: AlarmFilter) -> list[Sql]:
+    wanted = {"twin_id": where.twin_id, "name": where.name, "rule": where.rule}
+    return [columns[name] == text for name, text in wanted.items() if text]
+
+
+def _allowed(view: View, columns: Any, where: AlarmFilter) -> list[Sql]:
+    of_twins = [] if where.twins == EVERY_TWIN else [_is_of(view, columns.twin_id, where.twins)]
+    of_twins += [rights.may_be_written(view, columns.twin_id)] if where.writable else []
+    return [*of_twins, rights.reads(view, columns.twin_id, f"{EVENTS}/" + columns.name)]
+
+
+def _is_of(view: View, twin_id: Sql, twins: Filter) -> Sql:
+    twin = alias(schema.twins, "alarms").c
+    query = select(twin.twin_id).where(twin.twin_id == twin_id)
+    if (models := model_scope.wanted(view, twins)) is not None:
+        query = query.where(twin.model.in_(sorted(models)))
+    return (query.where(twin.owner == twins.owner) if twins.owner else query).exists()

@@ -1,0 +1,104 @@
+"""An alarm's figures in words, for the command line, messages and the explorer alike."""
+
+from collections.abc import Callable
+
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.mirror.alarms.answers import RaisedAlarm, Spell
+from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
+from twinledger.proofs.wording import entries, phrases, units
+
+
+def length(span_us: int) -> str:
+    """Returns `45 seconds` or `2 hours and 5 minutes`."""
+    if span_us < MINUTE_US:
+        return phrases.plural(span_us // SECOND_US, "second")
+    return entries.duration(span_us)
+
+
+def peak(spell: Spell) -> str:
+    """Returns `12.5 °C`; nothing for an episode without a number."""
+    return "" if spell.peak is None else f"{spell.peak:.15g} {units.symbol(spell.unit)}".rstrip()
+
+
+def _extent(spell: Spell, *, in_total: bool = False) -> str:
+    parts = [length(spell.held_us) + " in total" * in_total] * bool(spell.held_us)
+    return ", ".join(parts + [f"peak {peak(spell)}"] * (spell.peak is not None))
+
+
+def figures(alarm: RaisedAlarm, moment: Callable[[int], str] = phrases.moment) -> str:
+    """Returns `from 2 March 2026 at 08:00:00 UTC, 50 minutes, peak 12 °C`, or nothing."""
+    if (spell := alarm.episode) is None:
+        return ""
+    start = f"{'since' if alarm.holds else 'from'} {moment(spell.start_us)}"
+    return ", ".join(filter(None, [start, _extent(spell, in_total=alarm.kind is Kind.TOTAL)]))
+
+
+def status(alarm: RaisedAlarm) -> str:
+    """Returns a few words on how it stands, such as `still holds, unconfirmed`; or nothing."""
+    if alarm.verdict is Verdict.UNFOUNDED:
+        return "not borne out by the readings"
+    if alarm.state is AlarmState.RESOLVED:
+        return "finished"
+    if alarm.kind in (Kind.EVENT, Kind.RECALL):
+        return ""
+    spell, is_unchecked = alarm.episode, alarm.verdict is Verdict.NOT_CHECKED
+    remarks = {
+        "returned": alarm.returned,
+        "still holds": alarm.holds,
+        "over": alarm.holds is False and spell,
+        "unconfirmed": spell and not spell.confirmed,
+        "corrected": alarm.correction,
+        "not checked against the readings": is_unchecked and alarm.kind is not Kind.FAILURE,
+    }
+    return ", ".join(filter(remarks.get, remarks))
+
+
+def correction(alarm: RaisedAlarm) -> str:
+    """Returns a sentence with who corrected its readings, and both figures; or nothing."""
+    if (it := alarm.correction) is None:
+        return ""
+    before, after = (
+        (_extent(each) or "one moment") if each else "no episode"
+        for each in (it.before, alarm.episode)
+    )
+    authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
+    return f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
+
+
+def summary(alarm: RaisedAlarm) -> str:
+    """Returns one sentence with the twin, the name and the figures."""
+    subject = f"{phrases.name(alarm.twin_id)}: {phrases.name(alarm.name)}"
+    subject = phrases.without_escapes(subject)
+    if alarm.explanation:
+        return f"{subject}. {alarm.explanation}"
+    value = "" if alarm.value is None else f" ({phrases.value(alarm.value)})"
+    text = f" {figures(alarm)}" if alarm.episode else f"{value} on {phrases.moment(alarm.time_us)}"
+    return f"{subject}{text}{f' ({words})' if (words := status(alarm)) else ''}."
+
+
+def closing_step(alarm: RaisedAlarm, seen: Timestamp) -> tuple[Step, dict[str, object]]:
+    """Returns the command that closes an alarm and no later one, with its values."""
+    values: dict[str, object] = {
+        "twin": alarm.twin_id,
+        "event": alarm.name,
+        "version": alarm.version,
+    }
+    if alarm.firings and not alarm.returned:
+        return Step.CLOSE_ALARM, values
+    return Step.CLOSE_SEEN_ALARM, values | {"time": seen.isoformat()}
+
+
+def remarks(spell: Spell) -> str:
+    """Returns what limits its figures, such as `2 gaps in the data (40 minutes)`; or nothing."""
+    if spell.not_checked:
+        return f"not checked: {spell.not_checked}"
+    if spell.in_part:
+        return "only the part that was checked"
+    parts = {
+        "still holds": spell.end_us is None,
+        "unconfirmed": not spell.confirmed and spell.gaps,
+        f"{phrases.plural(spell.gaps, 'gap')} in the data ({length(spell.gap_us)})": spell.gaps,
+    }
+    return ", ".join(filter(parts.get, parts))
