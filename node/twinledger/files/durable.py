@@ -8,10 +8,11 @@ from pathlib import Path
 from twinledger.files import platform
 from twinledger.files.platform import locked, sync_directory
 
-__all__ = ["create", "locked", "replace", "sync_directory"]
+__all__ = ["create", "destroy", "locked", "replace", "sync_directory"]
 
 _MODE = 0o644
 """Only the owner may write: profiles and head files decide whom a client trusts."""
+_ZEROS_BYTES = 1 << 20
 
 
 def create(path: Path, content: bytes, mode: int = _MODE) -> None:
@@ -62,6 +63,16 @@ def replace(
         _discard(temporary)
         raise
     sync_directory(path.parent)
+
+
+def destroy(path: Path) -> None:
+    """Overwrites a file with zeros and removes it, if it exists."""
+    with suppress(FileNotFoundError), path.open("r+b") as file:
+        for left in range(os.fstat(file.fileno()).st_size, 0, -_ZEROS_BYTES):
+            file.write(bytes(min(left, _ZEROS_BYTES)))
+        file.flush()
+        platform.sync_data(file.fileno())
+    path.unlink(missing_ok=True)
 
 
 def _write(path: Path, content: bytes, mode: int, *, replaces: Path | None = None) -> None:

@@ -31,6 +31,8 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX, Finding
 from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.episodes.checking import check_episodes, check_private_file, forget_episodes
+from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.mirror.following.link import Link
 from twinledger.mirror.lake.checking import check_lake
 from twinledger.mirror.lake.manifest import FOLDER_NAME
@@ -116,19 +118,23 @@ def _check_database(
             with closing(Writer(database, chain_id)) as writer:
                 checked = _check(database, connection)
                 of_lake = check_lake(database, files.folder / FOLDER_NAME, repairs=True)
+                of_episodes = _check_episodes(database, files, checked.report, repairs=True)
                 result = _repair(database, writer, checked.report, connection)
+                _repair_episodes(writer, files, result)
         else:
             checked, result = _check(database, connection), _Repair()
             of_lake = check_lake(database, files.folder / FOLDER_NAME)
-    report, (lake, warnings) = _with_findings(checked.report, of_lake), lake_status(files.folder)
+            of_episodes = _check_episodes(database, files, checked.report, repairs=False)
+    report = _with_findings(_with_findings(checked.report, of_episodes), of_lake)
+    lake, warnings = lake_status(files.folder)
     checked = replace(checked, report=report)
     if not wants_json():
         _print(checked)
         _print_repair(result)
         if lake:
             click.echo(f"Private samples: {lake_text(lake)}.")
-        if repair and of_lake:
-            click.echo("Start the mirror: it takes the damaged days of private samples again.")
+        if repair:
+            _print_derived(of_lake, of_episodes)
     if with_tables and not report.finding_count and report.height is not None:
         tables = _check_tables(files, chain_id, repair=repair)
     if wants_json():
@@ -148,6 +154,15 @@ def _check_database(
     if report.height is None and not repair:
         raise LedgerError(Code.MIRROR_NOT_READY, "only its history could be checked")
     return tables
+
+
+def _check_episodes(
+    database: Database, files: Files, report: Report, *, repairs: bool
+) -> list[Finding]:
+    """Episodes follow from the other tables, so they are compared only if those are sound."""
+    with spinner("Checking the episodes"):
+        findings = check_private_file(files.folder, repairs=repairs)
+        return findings if report.finding_count else findings + check_episodes(database)
 
 
 def _check_tables(files: Files, chain_id: bytes, *, repair: bool) -> "TablesCheck | None":
@@ -245,6 +260,13 @@ def _repair(database: Database, writer: Writer, report: Report, connection: Conn
     return _Repair("everything")
 
 
+def _repair_episodes(writer: Writer, files: Files, repair: _Repair) -> None:
+    """No hash covers alarms, and false samples spoil episodes, so every repair renews both."""
+    writer.store_episodes(forget_episodes)
+    if repair.removed == "everything":
+        destroy_private(files.folder)
+
+
 def _node_has(height: int, connection: Connection) -> bool:
     with suppress_codes(Code.PRUNED):
         _prove(proofs.block(height), connection)
@@ -287,6 +309,13 @@ def _print(checked: _Checked) -> None:
             click.echo(f"{records} its state root, {header.state_root.hex()}.")
         transactions = plural(report.transactions, "transaction is", "transactions are")
         click.echo(f"{transactions} as signed, and the readable tables agree.")
+
+
+def _print_derived(of_lake: list[Finding], of_episodes: list[Finding]) -> None:
+    if of_lake:
+        click.echo("Start the mirror: it takes the damaged days of private samples again.")
+    if of_episodes:
+        click.echo("Start the mirror: it compares the readings with the rules again.")
 
 
 def _print_repair(repair: _Repair) -> None:

@@ -25,11 +25,18 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
+from twinledger.mirror.episodes.stores import Head, private_file, read_head, report_of
 from twinledger.mirror.following.measuring import growth_log
-from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
+from twinledger.mirror.following.progress import (
+    EpisodesReport,
+    OutputReport,
+    TriggerReport,
+    WebhookReport,
+)
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.lake.report import LakeReport
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
+from twinledger.proofs.wording.phrases import plural
 
 _USUAL_LAG: Final = 10
 _NODE_SECONDS_MAX: Final = 5.0
@@ -56,6 +63,7 @@ class Status:
     growth: Growth = field(default_factory=Growth)
     lake: LakeReport | None = None
     iceberg: TablesStatus | None = None
+    alarms: EpisodesReport | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -75,6 +83,7 @@ def status(connection: Connection, files: Files) -> None:
             report.warnings += [each for each in problems if each]
             _add_outputs(report, running.outputs or OutputReport(), files.folder)
         _add_database(report, database, connection.target.trusted.chain_id)
+        _add_alarms(report, database, files.folder)
     report.warnings += report.iceberg.warnings(files.folder) if report.iceberg else []
     report.lake, warnings = lake_status(files.folder)
     report.warnings += warnings
@@ -134,6 +143,18 @@ def _add_past(report: Status, database: Database) -> None:
         report.warnings.append(f"{error.detail}. The mirror migrates it when it starts.")
 
 
+def _add_alarms(report: Status, database: Database, folder: Path) -> None:
+    heads = list[Head]()
+    with suppress(LedgerError), database.reading() as snapshot:  # `_add_database` says why not
+        heads.append(read_head(snapshot))
+    try:
+        with private_file(folder) as store:
+            heads += [read_head(store)] if store else []
+    except LedgerError as error:
+        report.warnings.append(error.summary)
+    report.alarms = report_of(heads)
+
+
 def _add_ledger(report: Status, connection: Connection) -> None:
     # Like the mirror, it keeps no head beside the profile: a recovery would make that an error.
     target = replace(connection.target, file=None)
@@ -156,6 +177,12 @@ def _certified_text(report: Status) -> str | int | None:
     if (report.blocks_behind or 0) <= _USUAL_LAG:
         return report.certified_height
     return f"{report.certified_height} (the mirror is {report.blocks_behind:,} blocks behind)"
+
+
+def _alarms_text(alarms: EpisodesReport, height: int | None) -> str:
+    text, lag = f"checked up to height {alarms.height}", (height or 0) - alarms.height
+    text += f" ({lag:,} blocks behind)" if lag > _USUAL_LAG else ""
+    return f"{text}, except for {plural(alarms.unchecked, 'twin')}" if alarms.unchecked else text
 
 
 def _triggers_text(triggers: TriggerReport | None) -> str:
@@ -209,6 +236,7 @@ def _print(report: Status, *, sees_disk: bool) -> None:
             *_past_fields(report),
             *([("private samples", lake_text(report.lake))] if report.lake else []),
             *(tables_fields(report.iceberg) if report.iceberg else []),
+            *([("alarms", _alarms_text(report.alarms, report.height))] if report.alarms else []),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
             *([("public pages", report.public_url)] if report.public_url else []),

@@ -289,7 +289,8 @@ class Writer:
             state_tables.empty_state(connection)
             for table in (*schema.HISTORY_TABLES, *schema.VERSION_TABLES, schema.version_ranges):
                 connection.execute(delete(table))
-            connection.execute(delete(schema.replay_failures))
+            for table in (schema.replay_failures, *schema.EPISODE_TABLES):
+                connection.execute(delete(table))
             lake_index.cut(connection, -1)
             moved_samples.forget_all(connection)
             self._upkeep.restart()

@@ -85,7 +85,9 @@ def _new_events(table: AlarmTable, track: Track) -> list[Firing]:
     if table.is_private:
         return []
     query = f"""SELECT {_EVENT} FROM alarms a WHERE twin_id = ? AND version > ? AND rule = ?
-        AND height <= ? ORDER BY version LIMIT {EVENTS_MAX}"""
+        AND height <= ? AND NOT EXISTS (
+            SELECT 1 FROM episode_firings f WHERE f.twin_id = a.twin_id AND f.version = a.version)
+        ORDER BY version LIMIT {EVENTS_MAX}"""
     height = min(table.view.height, track.until_height or END_US)
     key = track.twin_id, track.judged_version, track.rule, height
     return [Firing(*it) for it in bulk.all_rows(table.view.connection, query, *key)]

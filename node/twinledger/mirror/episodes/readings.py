@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
+from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.bulk import all_rows
@@ -25,6 +26,8 @@ from twinledger.twins.private.keys import SERIES_SHIFT
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.series.totals import CALENDAR_END_US
 
+OLD_SAMPLES: Final = (Code.LAKE_UNAVAILABLE, Code.LAKE_DAMAGED, Code.MISSING_EXTRA)
+"""The errors that say that samples have moved to a lake which cannot be read now."""
 _TIES_MAX: Final = 1_000
 _CHARACTERS_MAX: Final = 16_384
 _JSON: Final = f"CASE WHEN length(json) > {_CHARACTERS_MAX} THEN '' ELSE json END"

@@ -39,7 +39,10 @@ def erase_former(view: View, store: Connection) -> None:
         EXCEPT SELECT twin_id, rule, rule_version FROM episode_tracks"""
     for twin_id, rule, version in bulk.all_rows(store, query):
         own = delete(alarms).filter_by(twin_id=twin_id, rule=rule, rule_version=version)
-        for source in inputs_of(view, condition_of(view, rule, version), twin_id).sources:
+        inputs = inputs_of(view, condition_of(view, rule, version), twin_id)
+        if inputs.doubt_us == END_US:  # it has too many sources to list them
+            store.execute(own)
+        for source in inputs.sources:
             for from_us, to_us, _ in source.lost:
                 store.execute(own.where(alarms.c.basis_us < to_us, alarms.c.to_us > from_us))
 
@@ -53,13 +56,13 @@ def copy_layer(track: Track, store: Connection) -> None:
 
 
 def forget_cut(view: View, store: Connection) -> None:
-    """Keeps only the alarms without firings whose blocks are left, and has them settled again."""
-    alarms = episode_schema.alarms
+    """Keeps only the alarms whose blocks are left, and has them settled again."""
+    alarms, firings = episode_schema.alarms, episode_schema.firings
     for height, time_us in store.execute(
         select(alarms.c.height, alarms.c.block_time_us).distinct()
     ).all():
         if block_time_us(view, height) != time_us:
-            store.execute(delete(alarms).filter_by(height=height))
-    store.execute(delete(episode_schema.firings))
-    store.execute(delete(alarms).where(alarms.c.firings > 0))
+            store.execute(delete(alarms).filter_by(height=height, block_time_us=time_us))
+    has_alarm = select(alarms).where(alarms.c.alarm_id == firings.c.alarm_id).exists()
+    store.execute(delete(firings).where(~has_alarm))
     store.execute(update(alarms).values(wake_us=0, closed_version=None, corrected_height=0))

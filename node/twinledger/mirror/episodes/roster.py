@@ -79,7 +79,7 @@ class Roster:
         for track in self:
             track.sources = json.dumps(json.loads(track.sources) | {"columns": None})
             if is_cut:
-                track.judged_version = track.until_height = 0
+                track.judged_version = 0
                 track.since_height = min(track.since_height, view.height)
             self.changed.add(track)
         self.writes.append(partial(revisions.forget_cut, view) if is_cut else lambda _: None)
@@ -129,6 +129,7 @@ class Roster:
         """Begins, ends and renews a twin's tracks. The blocks up to a height are taken in."""
         self.urgent.discard(twin_id)
         self.unchecked.pop(twin_id, None)
+        self.crowded.discard(twin_id)
         state = view.once(RuleState, partial(RuleState, view.connection))
         twin, own = find_twin(state, TwinId(twin_id)), self.tracks.get(twin_id, {})
         bound = dict(map(split_version_name, binding_rules(state, twin))) if twin else {}
@@ -136,6 +137,7 @@ class Roster:
             if twin is None or not terms.added_height(view, track.rule, track.rule_version):
                 self._remove(track)  # a recovery has cut it off
                 continue
+            track.until_height = min(track.until_height, view.height)  # likewise
             if bound.get(track.rule) != track.rule_version and not track.until_height:
                 track.until_height = terms.until_height(view, track, height)
             self._renew(view, track)
@@ -147,7 +149,7 @@ class Roster:
                 self._begin(view, Track(twin_id, rule, version, since), old, height)
 
     def _begin(self, view: View, track: Track, old: Track | None, height: int) -> None:
-        inputs = _inputs(view, track)
+        inputs = inputs_of_track(view, track)
         begun = _private_since(inputs)
         if self.is_private:
             track.since_height = max(track.since_height, begun)
@@ -175,7 +177,7 @@ class Roster:
         self._renew(view, track, inputs)
 
     def _renew(self, view: View, track: Track, inputs: Inputs | None = None) -> None:
-        inputs = inputs or _inputs(view, track)
+        inputs = inputs or inputs_of_track(view, track)
         if not self.is_private and (begun := _private_since(inputs)):
             track.until_height = track.until_height or begun
             inputs.sources = [replace(it, bound=None, lost=()) for it in inputs.sources]
@@ -190,11 +192,19 @@ class Roster:
             readers[it], track.unit = track, it.unit if it.key == peak_key else track.unit
             if it.bound and it.bound.readable:
                 self.private[it.bound.number] = readers
+        self._outdate_changes(view, track)
+
+    def _outdate_changes(self, view: View, track: Track) -> None:
+        """Compares a track's inputs with those from which its episodes were made."""
+        inputs = track.inputs
         old, new = json.loads(track.sources or "{}"), signature(inputs)
         if any(old.get(it) != new[it] for it in ("columns", "doubt_us")):
             if _is_corrected(view, inputs):
                 self.note_correction(track)
             self.outdate_all(track, view.visibility.time_us)
+        if self.is_private and inputs.doubt_us == END_US != old.get("doubt_us", END_US):
+            # Without its sources, it would not hear of their erasure.
+            self.writes.append(partial(revisions.erase, track, 0, END_US))
         if old and old["end_us"] != new["end_us"]:
             track.outdate(min(old["end_us"], new["end_us"]), END_US)
         was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
@@ -228,7 +238,8 @@ class Roster:
             )
 
 
-def _inputs(view: View, track: Track) -> Inputs:
+def inputs_of_track(view: View, track: Track) -> Inputs:
+    """Returns what a track's version reads of its twin, whether or not it has ended."""
     version = track.rule, track.rule_version
     added = terms.added_height(view, *version)
     return inputs_of(view, condition_of(view, *version), track.twin_id, added)

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.database.values import storable
 from twinledger.mirror.episodes import pieces
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import COUNTED, END_US, Piece, State
@@ -48,14 +49,6 @@ class Unreadable(NamedTuple):
     reason: str
 
 
-class UnreadableError(EvaluationError):
-    """A condition has read an `Unreadable`."""
-
-    def __init__(self, value: Unreadable) -> None:
-        super().__init__(value.reason)
-        self.state = value.state
-
-
 class Scanner:
     """One condition and one twin, at one moment. It can go on with later readings.
 
@@ -69,7 +62,7 @@ class Scanner:
 
     __slots__ = (
         *("_from_us", "_peak", "_pieces", "_previous", "_ties", "_times_us", "budget", "condition"),
-        *("observer", "outcome", "private", "time_us", "values", "wake_us"),
+        *("_unreadable", "observer", "outcome", "private", "time_us", "values", "wake_us"),
     )
 
     def __init__(
@@ -85,6 +78,7 @@ class Scanner:
         self._previous: dict[str, object] = {}
         self._pieces: list[Piece] = []
         self._peak: tuple[float, float] | None = None
+        self._unreadable: Unreadable | None = None
 
     def scan(
         self, readings: Iterable[Reading], from_us: int, to_us: int, now_us: int, work_max: int
@@ -203,14 +197,18 @@ class Scanner:
             self._pieces.append(Piece(time_us, END_US, *self.outcome, basis_us))
 
     def _evaluate(self) -> _Outcome:
-        condition, self._peak = self.condition, None
+        condition, self._peak, self._unreadable = self.condition, None, None
         try:
             if not is_true(condition.node, self.read, self.time_us, self.budget):
                 return _FALSE
-        except UnreadableError as error:
-            return error.state, error.reason
         except EvaluationError as error:
-            return (State.DROPOUT, NULL) if self._has_null() else (State.FAILED, error.reason)
+            if self._unreadable:
+                return self._unreadable.state, self._unreadable.reason
+            return (
+                (State.DROPOUT, NULL)
+                if self._has_null()
+                else (State.FAILED, storable(error.reason))
+            )
         except LedgerError as error:
             return State.FAILED, error.detail
         with suppress(EvaluationError):  # it holds without that value
@@ -257,29 +255,31 @@ class Scanner:
             return value
         if path.startswith((BEFORE, HAD)):
             own = path.partition("/")[2]
-            value = _value_at(self.values | self._previous, own, "")
+            value = self._value_at(self.values | self._previous, own, "")
             return self.read(own) if value is MISSING and path.startswith(BEFORE) else value
         if not path.startswith(RELATED):
-            return _value_at(self.values, path, "")
+            return self._value_at(self.values, path, "")
         name, path = related_path(path)
         prefix = f"{RELATIONSHIP_PREFIX}{name}/"
         links = [k for k, it in self.values.items() if k.startswith(prefix) and it is not MISSING]
         if len(links) > 1:
             raise EvaluationError(f"the twin has more than one {name}")
-        return _value_at(self.values, path, f" {links[0][len(prefix) :]}") if links else MISSING
+        return (
+            self._value_at(self.values, path, f" {links[0][len(prefix) :]}") if links else MISSING
+        )
 
-
-def _value_at(values: Mapping[str, object], path: str, suffix: str) -> object:
-    for key in leaf_keys(path):
-        value = values.get(key + suffix, MISSING)
-        if type(value) is Unreadable:
-            raise UnreadableError(value)
-        if value is None and key.startswith(SERIES_PREFIX):  # the dropout of a whole map
-            return None
-        if value is not MISSING:
-            return entry_at(value, key, path)
-    for column, value in () if path.startswith(SERIES_PREFIX) else values.items():
-        key, _, twin_id = column.partition(" ")
-        if key.startswith(f"{path}/") and twin_id == suffix[1:] and value is not MISSING:
-            raise stored_in_parts(path)
-    return MISSING
+    def _value_at(self, values: Mapping[str, object], path: str, suffix: str) -> object:
+        for key in leaf_keys(path):
+            value = values.get(key + suffix, MISSING)
+            if type(value) is Unreadable:
+                self._unreadable = value
+                raise EvaluationError(value.reason)  # compiled, it can have no subclass
+            if value is None and key.startswith(SERIES_PREFIX):  # the dropout of a whole map
+                return None
+            if value is not MISSING:
+                return entry_at(value, key, path)
+        for column, value in () if path.startswith(SERIES_PREFIX) else values.items():
+            key, _, twin_id = column.partition(" ")
+            if key.startswith(f"{path}/") and twin_id == suffix[1:] and value is not MISSING:
+                raise stored_in_parts(path)
+        return MISSING

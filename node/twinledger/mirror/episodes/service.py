@@ -3,18 +3,20 @@
 import asyncio
 import logging
 import time
+from collections.abc import Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
-from twinledger.ledger.errors import Code, as_ledger_error
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.keeper import Keeper, Write
-from twinledger.mirror.episodes.stores import write_private
+from twinledger.mirror.episodes.roster import TRACKS_MAX
+from twinledger.mirror.episodes.stores import report_of, write_private
 from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.snapshot import Lake
 from twinledger.mirror.reading.mirror import Mirror
@@ -73,41 +75,56 @@ async def _keep(
     follower, heard_us, retry_s = mirror.follower, None, _REST_SECONDS
     while True:
         await follower.tracker.wait_beyond(-1)
-        progress, lake_height, began_s = (
-            follower.progress,
-            follower.lake.head.height,
-            time.monotonic(),
-        )
+        progress, lake_height = follower.progress, follower.lake.head.height
         is_in_touch = progress.caught_up and progress.node and not progress.error
-        heard_us = (heard_us or mirror.now_us()) if is_in_touch else None
+        now_us, lags = mirror.now_us(), bool(progress.lag or not is_in_touch)
+        heard_us, began_s = (heard_us or now_us) if is_in_touch else None, time.monotonic()
         try:
-            now_us, lags = mirror.now_us(), bool(progress.lag or not is_in_touch)
             step = thread.submit(keepers.step, keeper, now_us, heard_us or now_us, lags=lags)
             has_more, error = await asyncio.wrap_future(step), keeper.problem
             rest_s, retry_s = (time.monotonic() - began_s) / 4, _REST_SECONDS
         except Exception as raised:  # noqa: BLE001 - it is reported, and tried again
             end_if_cancelled()
-            has_more, error = True, as_ledger_error(raised)
+            has_more, error = True, _without_values(raised)
             rest_s = retry_s = min(2 * retry_s, _RETRY_SECONDS_MAX)
         earlier = problems.pop(keeper, None)
-        if error and error.code is not Code.MIRROR_NOT_READY and not follower.progress.error:
-            problems[keeper] = f"Cannot check alarms against the readings: {error.summary}"
-            if problems[keeper] != earlier:
-                cause = error.__cause__ if error.code is Code.INTERNAL else None
-                _logger.warning("%s", problems[keeper], exc_info=cause)
-        follower.tracker.note_episodes(next(iter(problems.values()), None))
+        if problem := _problem(keeper, None if follower.progress.error else error):
+            problems[keeper] = problem
+            if problem != earlier:
+                _logger.warning("%s", problem, exc_info=error and error.__cause__)
+        heads = (it.head for it in keepers.both)
+        follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
         if not has_more:
             waits = [follower.tracker.wait_for_other(progress.height)]
             if keeper is keepers.both[1]:
                 waits.append(follower.lake.wait_for_height(lake_height + 1))
-            tasks, seconds = (
-                [*map(asyncio.create_task, waits)],
-                (keeper.wake_us - mirror.now_us()) / SECOND_US,
-            )
-            try:
-                await asyncio.wait(
-                    tasks, timeout=min(seconds, _IDLE_SECONDS), return_when=asyncio.FIRST_COMPLETED
-                )
-            finally:
-                await cancel_and_wait(*tasks)
+            await _first_of(waits, (keeper.wake_us - mirror.now_us()) / SECOND_US)
+
+
+def _without_values(raised: Exception) -> LedgerError:
+    """The text of an unforeseen error might quote a private sample. Its traceback does not."""
+    if isinstance(raised, LedgerError):
+        return LedgerError(raised.code, raised.detail, message=raised.message)
+    error = LedgerError(Code.INTERNAL, type(raised).__name__)
+    error.__cause__ = raised
+    return error
+
+
+def _problem(keeper: Keeper, error: LedgerError | None) -> str | None:
+    if error and error.code is not Code.MIRROR_NOT_READY:
+        return f"Cannot check alarms against the readings: {error.summary}"
+    if keeper.crowded:
+        return (
+            f"The readings of some twins are not checked: a mirror keeps at most {TRACKS_MAX:,}"
+            " pairs of a rule and a twin. Withdraw rules that you do not need, and restart it."
+        )
+    return None
+
+
+async def _first_of(waits: list[Coroutine[Any, Any, None]], seconds: float) -> None:
+    tasks, timeout = [*map(asyncio.create_task, waits)], min(seconds, _IDLE_SECONDS)
+    try:
+        await asyncio.wait(tasks, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        await cancel_and_wait(*tasks)

@@ -51,6 +51,21 @@ class TablesReport:
 
 
 @dataclass(frozen=True, slots=True)
+class EpisodesReport:
+    """How far a mirror has compared readings with rules.
+
+    Attributes:
+        height: The last block that it has taken in.
+        unchecked: The twins that still wait although their blocks are taken in.
+        problem: The reason why some of that work fails, or None.
+    """
+
+    height: int = 0
+    unchecked: int = 0
+    problem: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Progress:
     """A follower's state at one moment.
 
@@ -70,7 +85,7 @@ class Progress:
         lake: Its private samples; None while its member holds none.
         tables: Its Iceberg tables; None if it keeps none.
         retention_problem: Why samples cannot move between its database and those tables.
-        episodes_problem: Why it cannot check alarms against the readings.
+        episodes: Its episodes and their alarms; None while the ledger has no rule.
     """
 
     phase: Phase = Phase.STARTING
@@ -87,7 +102,7 @@ class Progress:
     lake: LakeReport | None = None
     tables: TablesReport | None = None
     retention_problem: str | None = None
-    episodes_problem: str | None = None
+    episodes: EpisodesReport | None = None
 
     def not_ready(self, detail: str = "") -> LedgerError:
         """Returns the error for a request that needs a mirror which has caught up."""
@@ -232,9 +247,9 @@ class Tracker:
         """Records why old samples cannot move, or that they can."""
         self._set(replace(self.progress, retention_problem=problem))
 
-    def note_episodes(self, problem: str | None) -> None:
-        """Records why readings are not compared with rules, or that they are."""
-        self._set(replace(self.progress, episodes_problem=problem))
+    def note_episodes(self, report: EpisodesReport | None) -> None:
+        """Records how far readings are compared with rules."""
+        self._set(replace(self.progress, episodes=report))
 
     def note_growth(self, growth: Growth) -> None:
         """Records how fast the database grows."""

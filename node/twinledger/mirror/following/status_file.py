@@ -68,10 +68,9 @@ class StatusFile:
     ) -> None:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
-        problems = (each.problem for each in (progress.lake, progress.tables) if each)
+        problems = (it.problem for it in (progress.lake, progress.tables, progress.episodes) if it)
         briefs = (_brief(each, 2 * _ERROR_LENGTH_MAX) for each in problems)
         error = error or " ".join(filter(None, briefs)) or _brief(progress.retention_problem)
-        error = error or _brief(progress.episodes_problem)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
             tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),

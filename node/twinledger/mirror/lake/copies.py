@@ -1,18 +1,25 @@
-"""The two files by which a lake's writer knows of Iceberg tables, and how far they are erased."""
+"""The files by which a lake's writer knows how far Iceberg tables and episodes are erased."""
 
 import json
 import secrets
+import sqlite3
+from contextlib import closing, suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from sqlalchemy import Connection
+
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.lake.manifest import Manifest
 
 LINK_FILE: Final = "iceberg.json"
+EPISODES_FILE: Final = "private-episodes.sqlite"
 _PURGE_FILE: Final = "purged.json"
+_WAIT_S: Final = 0.2
 
 
 class LakeLink(NamedTuple):
@@ -69,6 +76,21 @@ class Purge(NamedTuple):
             return cls(str(mark), int(time_us))
         except (FileNotFoundError, ValueError, TypeError):
             return cls()
+
+
+def erased_episodes(mirror_folder: Path, database: Connection) -> tuple[int, int] | None:
+    """Returns the height and the time whose erasures have reached the file of private episodes.
+
+    Without that file it returns None. Its keeper makes it before it reads any sample.
+    """
+    if not (path := mirror_folder / EPISODES_FILE).exists():
+        return None
+    address, query = f"{path.absolute().as_uri()}?mode=ro", "SELECT height, block_hash, time_us"
+    heads = []
+    with suppress(sqlite3.Error), closing(sqlite3.connect(address, _WAIT_S, uri=True)) as file:
+        heads = file.execute(f"{query} FROM episode_head WHERE time_us > 0").fetchall()
+    on_chain = "SELECT 1 FROM blocks WHERE height = ? AND hash = ?"
+    return next((it[::2] for it in heads if all_rows(database, on_chain, *it[:2])), (0, 0))
 
 
 def erasure_mark(manifest: Manifest) -> str:

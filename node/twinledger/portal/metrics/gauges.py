@@ -9,6 +9,7 @@ from twinledger.client import Growth
 from twinledger.metrics.gauges import gauge, labelled
 from twinledger.metrics.node_gauges import growth_gauges, node_gauges
 from twinledger.mirror.following.progress import (
+    EpisodesReport,
     OutputReport,
     PastReport,
     Phase,
@@ -41,6 +42,8 @@ class ProgressCollector(Collector):
             yield from _of_lake(progress.lake, progress.height or 0)
         if progress.tables is not None:
             yield from _of_tables(progress.tables, progress.height or 0)
+        if progress.episodes is not None:
+            yield from _of_episodes(progress.episodes, progress.height or 0)
         if (report := self._triggers()) is not None:
             yield from _of_triggers(report)
         yield from _of_outputs(self._outputs())
@@ -90,6 +93,13 @@ def _of_tables(report: TablesReport, height: int) -> Iterator[Metric]:
     yield gauge(f"{name}_lag_blocks", "Blocks that its Iceberg tables lack.", lag)
     yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)
     yield gauge(f"{name}_versioned", "1 if their bucket keeps versions.", report.keeps_versions)
+
+
+def _of_episodes(report: EpisodesReport, height: int) -> Iterator[Metric]:
+    name, lag = "mirror_alarms", max(height - report.height, 0)
+    yield gauge(f"{name}_lag_blocks", "Blocks that are not yet compared with rules.", lag)
+    yield gauge(f"{name}_unchecked", "Twins whose readings wait to be checked.", report.unchecked)
+    yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)
 
 
 def _of_triggers(report: TriggerReport) -> Iterator[Metric]:

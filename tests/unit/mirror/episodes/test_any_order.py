@@ -10,6 +10,7 @@ from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import news, pieces, scans
+from twinledger.mirror.episodes.checking import check_episodes
 
 SEEDS = [0, *(pytest.param(it, marks=pytest.mark.full) for it in range(1, 8))]
 OTHER_RULES = [
@@ -89,6 +90,7 @@ def chance(request, monkeypatch):
     return chance
 
 
+@pytest.mark.slow
 def test_any_order_batching_delay_and_correction_gives_the_references_episodes(box, chance):
     box.adopt()
     recorded = series_of(chance, 50) | {2_000: 4.0, 2_001: 4.0}
@@ -100,6 +102,7 @@ def test_any_order_batching_delay_and_correction_gives_the_references_episodes(b
         assert (it.gaps, it.gap_us) == (len(lengths), sum(lengths))
     before = [it for it in box.episodes(as_recorded=samples != recorded) if it.state == "held"]
     assert [[it.start_us, it.end_us, it.peak] for it in before] == reference(recorded)
+    assert check_episodes(box.database) == []
     alarms = [it for it in box.alarms() if it.name == "warm"]
     lasted = {(it.start_us, it.end_us, it.peak) for it in held if it.lasted}
     assert lasted <= {(it.start_us, it.end_us, it.peak) for it in alarms}
@@ -108,6 +111,7 @@ def test_any_order_batching_delay_and_correction_gives_the_references_episodes(b
         assert any(episode.overlaps(it.from_us, it.to_us) for it in alarms)
 
 
+@pytest.mark.slow
 def test_other_kinds_of_conditions_give_the_episodes_of_one_sorted_upload(public, chance):
     public.run(op.create_twin("sorted", model=MODEL))
     for number, condition in enumerate(OTHER_RULES):
@@ -117,3 +121,4 @@ def test_other_kinds_of_conditions_give_the_episodes_of_one_sorted_upload(public
         public.send(own.items(), name, "sorted")
     assert [it[:13] for it in public.episodes()] == [it[:13] for it in public.episodes("sorted")]
     assert len(public.episodes()) > 20
+    assert check_episodes(public.database) == []

@@ -12,7 +12,7 @@ from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import read_state
-from twinledger.mirror.lake.copies import LINK_FILE, Purge, erasure_mark
+from twinledger.mirror.lake.copies import LINK_FILE, Purge, erased_episodes, erasure_mark
 from twinledger.mirror.lake.keeping import compaction, erasing, recovery
 from twinledger.mirror.lake.keeping.intake import Intake
 from twinledger.mirror.lake.keeping.sealing import QUIET_US, Sealing
@@ -64,6 +64,8 @@ class Keeper:
         self._due_us: dict[DayId, int] = {}
         self._changed_us: dict[DayId, int] = {}
         self._confirmed: tuple[object, ...] = ()
+        self._owed: tuple[int, int] | None = None
+        """A height and a time that it could not confirm, because the episodes were behind."""
         self._marks: dict[str, int] = {}
         self._purged_height = 0
 
@@ -138,21 +140,34 @@ class Keeper:
         work, height = self.work, self._survey.height
         revisions = sum(each.revision for each in work.collections.values())
         occasion = revisions, work.now_us // _REVISIT_US, Purge.load(work.store.folder)
-        if occasion == self._confirmed or not work.may_try("erase"):
+        if (occasion == self._confirmed and not self._owed) or not work.may_try("erase"):
             return
         with work.attempt("erase"):
+            owed = self._owed if occasion == self._confirmed else None
+            if owed and owed != self._in_episodes(owed):
+                return
             erasing.erase_hidden(work)
             while True:
                 erasing.expire(work)
                 if not work.store.sweep(is_idle=True, wait_ms=_READERS_WAIT_MS):
                     return
                 done_us = work.expiry_us
-                time_us = work.finish(work.start(NodeCalls.confirm, *self._erased(height, done_us)))
+                erased = self._erased(height, done_us)
+                everywhere = self._in_episodes(erased)
+                time_us = work.finish(work.start(NodeCalls.confirm, *everywhere))
                 # Queries call a day expired by the mirror's own time, so none may go before that.
                 work.expiry_us = max(done_us, min(time_us, work.now_us))
                 if work.expiry_us // DAY_US == done_us // DAY_US:
                     break
-            self._confirmed = occasion
+            is_paid = owed or everywhere == erased
+            self._confirmed, self._owed = occasion, None if is_paid else erased
+
+    def _in_episodes(self, erased: tuple[int, int]) -> tuple[int, int]:
+        """Lowers a height and a time to those that the private episodes have followed."""
+        with self.work.database.reading(None) as connection:
+            limits = erased_episodes(self.work.store.folder.parent, connection) or erased
+        is_same_day = limits[1] // DAY_US == erased[1] // DAY_US  # samples expire by days
+        return min(erased[0], limits[0]), erased[1] if is_same_day else min(erased[1], limits[1])
 
     def _erased(self, height: int, time_us: int) -> tuple[int, int]:
         """Returns how far the Iceberg tables, if there are any, have followed the own files."""

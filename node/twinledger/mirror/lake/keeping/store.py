@@ -5,7 +5,6 @@ after a mere compaction, because its samples may be erased later.
 """
 
 import logging
-import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -16,7 +15,7 @@ from typing import Any, Final
 import pyarrow as pa
 from pyarrow import parquet
 
-from twinledger.files import platform
+from twinledger.files import durable, platform
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
@@ -33,7 +32,6 @@ _GROUP_BYTES: Final = 16 << 20
 _READ_ROWS_MIN: Final = 1_024
 _READS_OF_GROUP: Final = 8
 _INTEGERS: Final = ("slot", "time_us", "segment", "position", "height")
-_ZEROS: Final = bytes(1 << 20)
 _FILE_NAME: Final = re.compile(r"/(\d+/\w+-\d+\.parquet)'")
 _TEMPORARY: Final = "temporary"
 
@@ -127,7 +125,7 @@ class Store:
         try:
             yield path
         finally:
-            _destroy(path)
+            durable.destroy(path)
 
     def replace(self, old: Iterable[File], new: Iterable[File] = ()) -> None:
         """Changes which files count, within a transaction of the manifest."""
@@ -213,7 +211,7 @@ class Store:
         folders = {each.parent for each in self._dropped}
         for path in list(self._dropped):
             if not self._is_listed(path):  # its transaction may have failed
-                _destroy(path)
+                durable.destroy(path)
             self._dropped.remove(path)
         for folder in folders:
             with suppress(OSError):
@@ -253,12 +251,3 @@ def row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
                 waiting, rows, size = [], 0, 0
     if waiting:
         yield pa.concat_tables(waiting)
-
-
-def _destroy(path: Path) -> None:
-    with suppress(FileNotFoundError), path.open("r+b") as file:
-        for left in range(os.fstat(file.fileno()).st_size, 0, -len(_ZEROS)):
-            file.write(_ZEROS[:left])
-        file.flush()
-        platform.sync_data(file.fileno())
-    path.unlink(missing_ok=True)
