@@ -36,9 +36,9 @@ def test_a_real_machine_has_the_same_episodes_live_newest_first_and_shuffled(pub
     orders = {"live": live, "back": live[::-1], "mixed": random.Random(1).sample(live, len(live))}
     public.run(*(op.create_twin(it, model=MODEL) for it in orders))
     public.adopt("when telemetry.heat < 60 for 1h then raise cold")
-    for first in range(0, len(live), 1_000):
+    for first in range(0, len(live), 900):
         for twin_id, samples in orders.items():
-            public.record(twin_id, "heat", samples[first : first + 1_000])
+            public.record(twin_id, "heat", samples[first : first + 900])
         for _ in range(3):
             public.keepers.step(public.keepers.both[0], public.kept.now_us())
     episodes = [[it[:13] for it in public.episodes(twin_id)] for twin_id in orders]
