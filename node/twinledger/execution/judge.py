@@ -79,7 +79,7 @@ class BlockJudge:
         self._identities: dict[IdentityName, IdentityRecord] = {}
         """The authors' records in `draft`. An operation that may end a key empties it."""
         self._book = RuleBook(agreed)
-        self._has_details = load_protocol(state).at(height) > 1
+        self._protocol = load_protocol(state).at(height)
         self._approval_pass: ApprovalPass | None = None
         self._rule_pass: RulePass | None = None
         self._work = 0
@@ -194,7 +194,7 @@ class BlockJudge:
     ) -> None:
         """Applies the operations in order, then approvals and rules, and appends their events."""
         authors_may_differ = False
-        details: list[Detail] | None = [] if self._has_details else None
+        details: list[Detail] | None = [] if self._protocol > 1 else None
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
             if authors_may_differ:
@@ -211,6 +211,7 @@ class BlockJudge:
                 operation_index,
                 budget,
                 details,
+                self._protocol,
             )
             events.append(operation.kind.apply(draft, operation.value, context))
             authors_may_differ = operation.kind.may_end_keys

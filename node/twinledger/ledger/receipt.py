@@ -257,7 +257,8 @@ class Refusal:
 
     Transactions that the block had no room for have none. A committed transaction has one for each
     RULE_FAILED: `failed_operation` is then that event's position, and `author` the rule's version.
-    It has one for each APPROVAL_DEFERRED too, whose `author` is the asker.
+    It has one for each APPROVAL_DEFERRED too, whose `author` is the asker. Under protocol 3, a
+    RULE_FIRED has one if it has left out an action.
 
     Attributes:
         index: The transaction's position in the block.
@@ -285,7 +286,8 @@ class Firing:
         twin_id: The twin that caused it.
         failed: Whether it was refused. It then has no effects, and its cause stands.
         events: The events of its effects, which follow `position`.
-        code: The code of the error, if it failed and a node gave the reason; unproven.
+        code: The code of the error, if it failed or left out an action, and a node gave the
+            reason; unproven.
         detail: The particulars of that error, only for those who may read everything; unproven.
         related_id: The twin that an action on each related twin has reached; else empty.
     """
@@ -298,6 +300,11 @@ class Firing:
     code: str = ""
     detail: str = ""
     related_id: str = ""
+
+    @property
+    def has_left_out(self) -> bool:
+        """Whether a node says that it fired without some action, such as an outdated command."""
+        return not self.failed and self.code != ""
 
 
 def firing_event(rule: str, twin_id: str, related_id: str = "", *, failed: bool) -> Event:
@@ -315,7 +322,7 @@ def firings(events: Sequence[Event], refusals: Iterable[Refusal] = ()) -> list[F
         rule, _, twins = events[start].subject.partition(" ")
         twin_id, _, related_id = twins.partition(" ")
         failed = events[start].kind is EventKind.RULE_FAILED
-        code, detail = reasons.get(start, ("", "")) if failed else ("", "")
+        code, detail = reasons.get(start, ("", ""))
         effects = tuple(events[start + 1 : end])
         result.append(Firing(start, rule, twin_id, failed, effects, code, detail, related_id))
     return result

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final, final
 
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.receipt import Event, EventKind
@@ -31,9 +32,10 @@ class Detail:
         times_us: The times of the samples that it recorded, or to which it gave new values.
         values: Those values, as the series stores them.
         span: The series before the operation; None if it had no sample.
+        authors: Those of a correction, which may be an approval's.
     """
 
-    __slots__ = ("kind", "name", "position", "span", "times_us", "twin_id", "values")
+    __slots__ = ("authors", "kind", "name", "position", "span", "times_us", "twin_id", "values")
 
     def __init__(
         self,
@@ -44,7 +46,9 @@ class Detail:
         times_us: list[int],
         values: list[Any],
         span: SeriesSpan | None = None,
+        authors: tuple[IdentityRecord, ...] = (),
     ) -> None:
+        self.authors: Final = authors
         self.span: Final = span
         self.position: Final = position
         self.kind: Final = kind

@@ -480,6 +480,7 @@ TABLE = KindTable(
     _state_leaf(terms.FORMER_TERMS, Readers.NOBODY_ELSE, terms.FormerTerms.decode),
     _state_leaf(terms.FORMER_FLEETS, Readers.NOBODY_ELSE),
     _of_rule_and_twin(notices.UNSEEN, notices.decode_unseen),
+    _of_rule_and_twin(progress.SKIPPED, progress.decode_skipped),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 

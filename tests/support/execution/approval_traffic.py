@@ -28,9 +28,9 @@ def record_at(chain: Chain, key: str) -> Any:
     return None if raw is None else decode_leaf(raw)
 
 
-def upgrade(chain: Chain, height: int, voters: Sequence[str]) -> None:
-    """Has these members agree on protocol 2 from a height on."""
-    change = ChangeProtocol(version=2, activation_height=height)
+def upgrade(chain: Chain, height: int, voters: Sequence[str], version: int = 2) -> None:
+    """Has these members agree on a protocol from a height on."""
+    change = ChangeProtocol(version=version, activation_height=height)
     first, *others = [signer(f"{name}/admin") for name in voters]
     propose = Operation(propose=Propose(ground=ground(chain), change_protocol=change))
     assert chain.submit(propose, by=[first]).committed
@@ -38,10 +38,12 @@ def upgrade(chain: Chain, height: int, voters: Sequence[str]) -> None:
     assert all(each.committed for each in chain.append(*[chain.sign(vote, by=[a]) for a in others]))
 
 
-def founded_later(chain_type: type[Chain] = Chain, limits: Limits = DEFAULT_LIMITS) -> Chain:
-    """The consortium of `founded` under protocol 2, with delegates."""
+def founded_later(
+    chain_type: type[Chain] = Chain, limits: Limits = DEFAULT_LIMITS, version: int = 2
+) -> Chain:
+    """The consortium of `founded` under a later protocol, with delegates."""
     chain = founded(chain_type, limits)
-    upgrade(chain, chain.newest.header.height + 3, FOUNDERS[:4])
+    upgrade(chain, chain.newest.header.height + 3, FOUNDERS[:4], version)
     for name in FOUNDERS[:3]:
         new = signer(f"{name}/delegate")
         admitting = admit(new.identity, new.key.public_key, Role.DELEGATE)

@@ -169,7 +169,7 @@ def judged(execution: Execution) -> list[Judged]:
                 for position, event in enumerate(receipt.events)
                 if event.kind is EventKind.APPROVAL_DEFERRED
             ]
-            failed = [f.position for f in fired if f.failed]
+            failed = [f.position for f in fired if f.failed or f.has_left_out]
             assert [each.failed_operation for each in own] == deferred + failed
             results.append(Judged(receipt, str(receipt.outcome), None, fired))
             continue

@@ -21,9 +21,11 @@ PAST_US = START_US - 30 * 24 * 60 * MINUTE_US
 """The time from which the minutes of samples count, unless they are live."""
 
 
-def ruled(*bodies: str, chain: Chain | None = None, by: Signer = UTILITY) -> Chain:
+def ruled(
+    *bodies: str, chain: Chain | None = None, by: Signer = UTILITY, protocol: int = 2
+) -> Chain:
     """A chain in which `pump` exists, and is then bound by the rules `a`, `b` and so on."""
-    chain = upgraded(chain)
+    chain = upgraded(chain, protocol)
     assert chain.submit(create("pump", model=MODEL)).committed
     for name, body in zip("abcdefgh", bodies, strict=False):
         adopt(chain, f"edition 2 {body}", name, by=by)

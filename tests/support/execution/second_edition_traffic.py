@@ -56,6 +56,17 @@ BODIES: Final = {
     "large": "when x > 1 then set z = z on each includes",
 }
 """The rules by their names."""
+BODIES_OF_3: Final = {
+    "halt": "when telemetry.t > 1 then send stop within 2s send stop within 5s raise hot",
+    "damped": "when telemetry.t > 1 at most once in 6s then set desired.x = 1 send stop within 3s",
+    "counter": "require !has(before.telemetry.u) || telemetry.u >= before.telemetry.u",
+    "recall": BODIES["recall"],
+    "slow": "when telemetry.u > 0 for 2s then send stop within 2s set desired.y = 1, y = 1",
+    "all": "when telemetry.t > 1 then set desired.x = 1, y = 1 on each includes",
+    "step": "when telemetry.t > before.telemetry.t && x < 3 then send stop within 3s",
+    **{name: BODIES[name] for name in ("quiet", "stop", "rising", "idle")},
+}
+"""Those about which protocol 3 differs."""
 LABEL: Final = "Unit"
 MODELS: Final = {
     "Base;1": (),
@@ -90,9 +101,9 @@ class SecondEditionTraffic(CorrectionTraffic):
     members, one that has rules is removed on the way.
     """
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, bodies: dict[str, str] = BODIES) -> None:
         super().__init__(seed)
-        names = list(BODIES)
+        self._bodies, names = bodies, list(bodies)
         self._names = [names[(4 * seed + step) % len(names)] for step in range(4)]
         self._names += self._random.sample(sorted({*names} - {*self._names}), self._one_of((0, 2)))
         self._units = self._random.sample(list(UNITS), self._one_of((1, 2, 3)))
@@ -201,7 +212,7 @@ class SecondEditionTraffic(CorrectionTraffic):
 
     def _adoption(self, chain: Chain, member: str, name: str, twin_id: str) -> list[Operation]:
         rule, model = RuleDefinition(), record_at(chain, f"twin/{twin_id}")["model"]
-        rule.CopyFrom(definition(BODIES[name], name, f'model "{model}"'))
+        rule.CopyFrom(definition(self._bodies[name], name, f'model "{model}"'))
         rule.second.follows = self._chance(self._terms)
         if self._chance(self._terms):
             rule.second.parties.extend(

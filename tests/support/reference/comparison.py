@@ -21,7 +21,7 @@ from tests.support.execution.hostile import (
     voting,
 )
 from tests.support.execution.protocol_2_traffic import Protocol2Traffic
-from tests.support.execution.second_edition_traffic import SecondEditionTraffic
+from tests.support.execution.second_edition_traffic import BODIES, SecondEditionTraffic
 from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
@@ -166,15 +166,18 @@ def run_protocol_2(chain: Chain, seed: int) -> Counter[str]:
     return counted
 
 
-def run_second_edition(chain: Chain, seed: int, rounds: int) -> Counter[str]:
+def run_second_edition(
+    chain: Chain, seed: int, rounds: int, bodies: dict[str, str] = BODIES
+) -> Counter[str]:
     """Blocks about such rules. It also counts each rule's firings, the notices and the records."""
     counted = Counter[str]()
-    for payload in SecondEditionTraffic(seed).blocks(chain, rounds):
+    for payload in SecondEditionTraffic(seed, bodies).blocks(chain, rounds):
         counted += append(chain, payload)
         for result in judged(chain.newest):
             is_triggered = any(event.kind == "RULE_TRIGGERED" for event in result.events)
             for firing in result.firings:
                 kind = "failed" if firing.failed else "fired"
+                counted[f"left out for {firing.code}"] += firing.has_left_out
                 counted[f"part {kind}"] += bool(firing.related_id)
                 counted[f"{kind} by a trigger"] += is_triggered
                 counted[f"{kind} {firing.rule.split('/')[1].split('@')[0]}"] += 1

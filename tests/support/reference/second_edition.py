@@ -52,6 +52,8 @@ def each_action(rule: Rule) -> int | None:
 class SecondEdition(WithRules, Binding, Corrections):
     """Executes a transaction, and then rules of both editions."""
 
+    deciding = Deciding
+
     # The deeds of each operation, by the position of its event
 
     def execute(self) -> list[Event]:
@@ -168,8 +170,10 @@ class SecondEdition(WithRules, Binding, Corrections):
 
     def run_rules(self) -> None:
         # A deferred approval leaves no events, and the operations after it take its positions.
-        kept = [at for at, event in enumerate(self.events) if not event[0].startswith("APPROVAL_")]
-        self.done = [deed for at in kept for deed in self.deeds[at]]
+        self.kept = [
+            at for at, event in enumerate(self.events) if not event[0].startswith("APPROVAL_")
+        ]
+        self.done = [deed for at in self.kept for deed in self.deeds[at]]
         changed = self.changed(self.events)
         touching = [deed.twin_id for deed in self.done if deed.kind in TOUCHES]
         self.heads = {each: self.record_of(each)["history"] for each in [*changed, *touching]}
@@ -187,7 +191,9 @@ class SecondEdition(WithRules, Binding, Corrections):
                 self.begun[rule.version, rule.twin_id] = firing
         for rule in running:
             if rule.tree["kind"] == "require" and "second" in rule.tree:
-                Turn(self, rule, self.before, self.series_of(rule.twin_id)).require()
+                Turn(self, rule, self.before, self.series_of(rule.twin_id)).require(
+                    self.need_mended
+                )
             elif rule.tree["kind"] == "require":
                 need(self.is_true(rule, self.state))
         self.stage_5(rules)
@@ -195,6 +201,10 @@ class SecondEdition(WithRules, Binding, Corrections):
         for rule in rules:
             if self.has_terms(rule.version):
                 self.stage_6(rule)
+
+    def need_mended(self, turn: Turn, end: Moment) -> None:
+        """Under version 2 nothing excuses a requirement that is not true at the end."""
+        raise RefusedError
 
     def stage_1(self, twin_id: str, changed: list[str]) -> list[Rule]:
         if twin_id in changed:
@@ -217,7 +227,7 @@ class SecondEdition(WithRules, Binding, Corrections):
         if "second" not in rule.tree:
             plan = self.decide_when(rule, self.heads)
             return [None] if plan is FAILED else [Firing(plan, None)] if plan else []
-        turn = Deciding(self, rule, self.before, self.series_of(rule.twin_id))
+        turn = self.deciding(self, rule, self.before, self.series_of(rule.twin_id))
         acts = turn.decide(self.heads[rule.twin_id], touched=rule.twin_id not in changed)
         is_retired = self.record_of(rule.twin_id)["retired"]
         self.is_due |= acts and is_timed(rule) and self.is_triggered(rule) and not is_retired
@@ -292,27 +302,37 @@ class SecondEdition(WithRules, Binding, Corrections):
                     "values": firing.values,
                     "version": number,
                 }
-            elif record and record["version"] == number and not record["finished"]:
+            elif (
+                record
+                and record["version"] == number
+                and (not record["finished"] or self.retries(rule))
+            ):
                 self.is_due = True
             else:
                 continue
             secrets = [self.state.get(key, b""), *record["values"]]
             seed = second_seed(self, rule, self.heads[rule.twin_id], secrets)
-            taken = [each for each in targets if each > record["cursor"]][:TARGETS_AT_ONCE]
-            is_last = len(taken) < TARGETS_AT_ONCE
-            while taken and self.rule_work + 2 * (self.most_work // 8) <= self.most_work:
-                record["cursor"] = taken.pop(0)
-                is_done = self.reach(
-                    rule._replace(related_id=record["cursor"]), position, record, seed
-                )
-                record["done" if is_done else "failed"] += 1
-            record["finished"] = is_last and not taken
+            self.go_on(rule, position, record, targets, seed)
             self.put(key, record | {"salt": salted(seed, 0, "fan-out")})
+
+    def retries(self, rule: Rule) -> bool:
+        return False
+
+    def go_on(
+        self, rule: Rule, position: int, record: Map, targets: list[str], seed: bytes
+    ) -> None:
+        taken = [each for each in targets if each > record["cursor"]][:TARGETS_AT_ONCE]
+        is_last = len(taken) < TARGETS_AT_ONCE
+        while taken and self.rule_work + 2 * (self.most_work // 8) <= self.most_work:
+            record["cursor"] = taken.pop(0)
+            is_done = self.reach(rule._replace(related_id=record["cursor"]), position, record, seed)
+            record["done" if is_done else "failed"] += 1
+        record["finished"] = is_last and not taken
 
     def reach(self, rule: Rule, position: int, record: Map, seed: bytes) -> bool:
         """Fires the action for one target, or fails."""
         self.pay(200)
-        values: list[Any] = [to_message(decode(raw)) for raw in record["values"]]
+        values: list[Any] = [raw and to_message(decode(raw)) for raw in record["values"]]
         plan = Plan(record["time_us"], seed, [])
         plan.effects.extend(self.effects_on(rule.related_id, rule, position, plan, values))
         with suppress(RefusedError):

@@ -380,7 +380,8 @@ class WithRules(RuleOperations):
         if action["value"]:
             fields["value"] = values[0]
         paths = [path for path, _ in action["assignments"]]
-        changes = [change_of(path, set=value) for path, value in zip(paths, values, strict=False)]
+        pairs = zip(paths, values, strict=False)
+        changes = [change_of(path, set=value) for path, value in pairs if value]
         if kind == "create":
             new = f"{rule.tree['name']}-{salted(plan.seed, position, 'twin')[:6].hex()}"
             made = {"twin_id": new, "model": name, "changes": changes}

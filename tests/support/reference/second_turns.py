@@ -3,7 +3,7 @@
 Nothing is skipped or kept for speed: each moment is a new view of the twin.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
@@ -29,7 +29,14 @@ from tests.support.reference.second_rules import (
 
 HOUR_US: Final = 3_600_000_000
 SINCE, UNTIL, ACTED = range(3)
-EMPTY: Final[Map] = {"failing": False, "fired": [None, None], "late": [], "run": []}
+NO_DEBT: Final = [0, False]
+EMPTY: Final[Map] = {
+    "debt": NO_DEBT,
+    "failing": False,
+    "fired": [None, None],
+    "late": [],
+    "run": [],
+}
 Sample = tuple[int, Any]
 
 
@@ -189,7 +196,7 @@ class Turn:
         is_first = not any(each.fresh for each in columns)
         return [Moment(first=is_first)] * (is_first or any(each.corrected for each in columns))
 
-    def require(self) -> None:
+    def require(self, mend: Callable[["Turn", Moment], None]) -> None:
         last = None
         for last in self.moments(late=True):
             need(self.value(last) is True)
@@ -200,7 +207,8 @@ class Turn:
         for moment in self.moments(late=False):
             need(self.value(moment) is True)
         for moment in self.ends():
-            need(self.value(moment) is True)
+            if self.value(moment) is not True:
+                mend(self, moment)
 
 
 class Memory:
@@ -217,13 +225,13 @@ class Memory:
                 self.ledger.state,
                 get(self.ledger.state, self.key) or decode(encode(EMPTY)),
             )
-            self.items = {name: record[name] for name in EMPTY}
+            self.items = {name: (EMPTY | record)[name] for name in EMPTY}
             followed = get(state, f"followed/{self.rule.twin_id}") or {"rules": []}
             if (
                 record.get("acceptance") != self.position()
                 and self.rule.version not in followed["rules"]
             ):
-                self.items |= {"late": [], "run": []}
+                self.items |= {"debt": NO_DEBT, "late": [], "run": []}
         return self.items
 
     def position(self) -> int:
@@ -234,14 +242,15 @@ class Memory:
     def store(self, head: bytes) -> bool:
         """Writes the record if it differs, and returns whether it did."""
         ledger = self.ledger
-        record = get(ledger.state, self.key) or EMPTY
+        record = EMPTY | (get(ledger.state, self.key) or {})
         if all(record[name] == item for name, item in self.items.items()):
             return False
         ledger.pay(150)
         index = (len(ledger.body.operations) - 1).to_bytes(4, "big")
         parts = [ledger.body.salt, index, self.key.encode(), head, ledger.state.get(self.key, b"")]
         rest = {"acceptance": self.position(), "salt": domain("twin-salt", b"".join(parts))[:16]}
-        ledger.put_unless_empty(self.key, self.items != EMPTY and self.items | rest)
+        items = {name: it for name, it in self.items.items() if (name, it) != ("debt", NO_DEBT)}
+        ledger.put_unless_empty(self.key, self.items != EMPTY and items | rest)
         return True
 
 
@@ -288,11 +297,18 @@ class Deciding(Turn):
             self.end(moment)
         if self.timed:
             self.settle(Moment())
+        self.conclude()
         if self.failed and not (touched and self.memory.items.get("failing")):
             self.outcomes.append(None)
         if self.timed:
             self.memory.items |= {"run": self.run, "failing": self.failed}
         return self.memory.store(head) or bool(self.outcomes)
+
+    def conclude(self) -> None:
+        """Version 2 has no step after the fifth."""
+
+    def wants_time(self, truth: bool) -> bool:
+        return waits(self.run) or (truth and not self.run)
 
     def holds(self, moment: Moment) -> bool:
         return self.value(moment.at_rest()) is True
@@ -384,7 +400,7 @@ class Deciding(Turn):
     def end(self, moment: Moment) -> None:
         truth, times = self.truth(moment), []
         self.learn_run(truth)
-        if not self.silent and (waits(self.run) or (truth and not self.run)):
+        if not self.silent and self.wants_time(truth):
             times = self.ledger.times_of_changes(self.rule, own_paths(self.paths))
         time = min(max(times, default=self.now), self.now)
         if times:
@@ -408,12 +424,15 @@ class Deciding(Turn):
                     self.fire(due, moment, 0)
 
     def fire(self, time: int, moment: Moment, item: int) -> None:
-        ledger, rule, view = self.ledger, self.rule, View(self, moment)
-        if dead_time := rule.tree["dead_time_us"]:
+        if dead_time := self.rule.tree["dead_time_us"]:
             fired = self.memory.load()["fired"]
             if any(each is not None and abs(time - each) < dead_time for each in fired):
                 return
             fired[item] = time
+        self.plan(time, moment)
+
+    def plan(self, time: int, moment: Moment) -> None:
+        ledger, rule, view = self.ledger, self.rule, View(self, moment)
         ledger.pay(200)
         self.seed = domain("rule-seed", self.seed) if self.seed else self.first_seed()
         plan, values, actions = Plan(time, self.seed, []), None, rule.tree["actions"]

@@ -9,18 +9,24 @@ import sys
 from collections.abc import Iterator
 from functools import partial
 
+from tests.support.execution.approval_traffic import founded_later
 from tests.support.execution.chain import MAKER, UTILITY, Chain
-from tests.support.execution.protocol_2 import upgraded
+from tests.support.execution.contracts import MINUTE_US, PAST_US, ruled, samples
+from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.protocol_3 import THEM, US, after, bind, next_seal, root_of, segment
 from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import adopted, definition
+from tests.support.execution.second_edition_traffic import BODIES_OF_3
 from tests.support.execution.transactions import passing
-from tests.support.reference.comparison import append
+from tests.support.ledger.wire import create, delete_rule, put_rule, relate
+from tests.support.reference.comparison import append, run_second_edition
 from tests.unit.execution.recording_2 import RecordedWithWork, begun, expect
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
 from twinledger.ledger.limits import DAY_US
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import load_twin
+from twinledger.twins.series.corrections import SampleChange
 
 BOTH = [UTILITY, MAKER]
 
@@ -106,6 +112,25 @@ def run_allowances(chain: Chain) -> None:
         chain.append(time_us=chain.now_us + DAY_US)
 
 
+def run_old_data(chain: Chain) -> None:
+    """A command is left out and made up for, a counter is mended, and a recall is finished."""
+    then = "then send stop within 5m set desired.on = false set bad = true on each includes"
+    rises = "require !has(before.telemetry.t) || telemetry.t >= before.telemetry.t"
+    silent = "when silent(telemetry.t) for 1h then raise quiet"
+    ruled(f"when telemetry.t > 100 {then}", rises, silent, chain=chain, protocol=3)
+    lock = put_rule("part", f"{US}:operator", Permission.WRITE, effect=Effect.REVOKE)
+    expect(chain, "COMMITTED", create("part"), relate("pump", "includes", "part"), lock)
+    expect(chain, "COMMITTED", samples(t={0: 101, 10: 10_200}))
+    hour = [(PAST_US, 101), (PAST_US + 10 * MINUTE_US, 10_200)]
+    for new, outcome in ((100, "RULE_VIOLATED"), (102, "COMMITTED")):
+        change = SampleChange(*hour[1], new, False)
+        expect(chain, outcome, *correcting("pump", "t", hour, change))
+    expect(chain, "COMMITTED", samples(start_us=chain.now_us, t={0: 103}))
+    retry = op.trigger_rule("utility/a", "pump")
+    expect(chain, "RULE_NOT_DUE", retry, by=[MAKER])
+    expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
+
+
 def chains() -> Iterator[dict[str, object]]:
     for name, chain, run in (
         ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
@@ -115,6 +140,15 @@ def chains() -> Iterator[dict[str, object]]:
         ("room for bindings", begun(), run_room_for_bindings),
         ("room for series", begun(), run_room_for_series),
         ("allowances", begun(), run_allowances),
+        ("old data", begun(), run_old_data),
+        *[
+            (
+                f"rules {seed}",
+                founded_later(RecordedWithWork, version=3),
+                partial(run_second_edition, seed=seed, rounds=30, bodies=BODIES_OF_3),
+            )
+            for seed in range(3)
+        ],
     ):
         run(chain)
         yield {"name": name, "genesis": chain.genesis.raw.decode(), "entries": chain.entries}

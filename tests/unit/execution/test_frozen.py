@@ -123,7 +123,7 @@ def test_the_ledger_derives_every_header_of_protocol_3_whose_chains_use_all_that
     assert {f"{m.name}.{f.name}" for m in messages for f in m.fields} - names == set()
     tables = re.findall(r"(?s)key \(ASCII\).*?\n\n", (FORMATS / "protocol-3.md").read_text("utf-8"))
     records = set(re.findall(r"(?m)^\| `([a-z-]+)", "".join(tables)))
-    assert (len(records), records - written) == (13, set())
+    assert (len(records), records - written) == (15, set())
 
 
 @pytest.mark.slow

@@ -43,6 +43,7 @@ class Context:
             the authors only their names, so checks that need more must be left out.
         details: The list to which operations add what the rules after them need
             (``twins.change.Detail``). None under protocol 1, and where no rule will run.
+        protocol: The version under which the block is executed. Only rules need it.
     """
 
     __slots__ = (
@@ -54,6 +55,7 @@ class Context:
         "height",
         "history_id",
         "operation_index",
+        "protocol",
         "rebuilding",
         "salt",
         "time_us",
@@ -74,6 +76,7 @@ class Context:
         operation_index: int,
         budget: WorkBudget,
         details: list[Any] | None = None,
+        protocol: int = 1,
         *,
         rebuilding: bool = False,
         effect_id: bytes = b"",
@@ -89,6 +92,7 @@ class Context:
         self.operation_index: Final = operation_index
         self.budget: Final = budget
         self.details: Final = details
+        self.protocol: Final = protocol
         self.history_id: Final[bytes] = effect_id or transaction_id
         self.rebuilding: Final = rebuilding
 
@@ -113,6 +117,7 @@ class Context:
             index,
             budget,
             self.details,
+            self.protocol,
             effect_id=effect_id,
         )
 

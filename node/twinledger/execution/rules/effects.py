@@ -34,8 +34,10 @@ from twinledger.twins.operations.parsed import work_of_operations
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin
-from twinledger.twins.rules import records
+from twinledger.twins.rules import mending, old_data, records
+from twinledger.twins.rules.binding import require_signed
 from twinledger.twins.rules.deciding import (
+    CAUSES,
     NOTICE_FAILED,
     UNREADABLE,
     Budget,
@@ -66,7 +68,7 @@ class Effects:
     Attributes:
         budget: The work that is left to whatever runs now.
         effects: The canonical effects, in order.
-        refusals: The reason for each RULE_FAILED.
+        refusals: The reason for each RULE_FAILED, and for each RULE_FIRED that left something out.
     """
 
     def __init__(
@@ -326,6 +328,8 @@ class Effects:
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         if time_us is None:
             return
+        if time_us == NO_TIME and self._is_mended(state, bound, rule, second, moments):
+            return
         # Terms excuse nothing, or an owner could break one part of them to get around the rest.
         may_be_excused = earlier is not None and not rule.has_terms
         if may_be_excused and not self.held(before, inputs, bound, rule, when_new=True):
@@ -343,6 +347,30 @@ class Effects:
             if fault := inputs.fault_of(name):
                 detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
         raise LedgerError(Code.RULE_VIOLATED, detail)
+
+    def _is_mended(
+        self, state: Overlay, bound: Bound, rule: ActiveRule, second: Second, moments: Moments
+    ) -> bool:
+        """Returns whether corrections excuse a requirement that is not true at the end.
+
+        Raises:
+            LedgerError: PARTY_MISSING. Else an owner could turn back a counter under contract.
+        """
+        if self._context.protocol < old_data.SINCE_PROTOCOL or not second.reads_before:
+            return False
+        mends, details = list[mending.Mend](), list[Detail]()
+        for key in moments.active_keys if moments.is_corrected else ():
+            own = [each for each in bound.details if each.name == key and each.kind in CAUSES]
+            if (mend := mending.find_mend(state, own, self.budget)) is not None:
+                mends.append(mend)
+                details += own
+        condition, now_us = rule.definition.expression, self._context.time_us
+        if not mends or not mending.is_mended(condition, mends, moments, now_us, self.budget):
+            return False
+        for each in details:
+            action = f"correcting the latest sample of {each.name} while {rule.name} binds it"
+            require_signed(state, second.terms, each.authors, action)
+        return True
 
     def _reads_all(self, bound: Bound, paths: tuple[str, ...]) -> bool:
         author, access = self._context.authors[0], bound.access
@@ -367,6 +395,8 @@ class Effects:
 
     def _apply_effects(self, state: Overlay, firing: Firing) -> None:
         cause, rule, events = self._context, firing.rule, self._events
+        if firing.left_out is not None:
+            self._explain(rule, firing.left_out)
         events.append(
             firing_event(rule.name, firing.cause.twin_id, firing.related_id, failed=False)
         )
@@ -392,12 +422,16 @@ class Effects:
         """Adds a RULE_FAILED with its reason, or raises an error that ends the transaction."""
         raise_if_final(error)
         self.budget.charge(FIRING_WORK)
-        index, position = self._context.transaction_index, len(self._events)
-        detail = stored_detail(error.detail)
-        self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
+        self._explain(rule, error)
         self._events.append(firing_event(rule.name, bound.twin.twin_id, related_id, failed=True))
         if rule.has_terms and rule not in bound.failed:
             bound.failed += (rule,)
+
+    def _explain(self, rule: ActiveRule, error: LedgerError) -> None:
+        """Adds the reason for the next event."""
+        index, position = self._context.transaction_index, len(self._events)
+        detail = stored_detail(error.detail)
+        self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
 
     def _mark(self) -> tuple[int, int, int]:
         return len(self._events), len(self.effects), len(self.refusals)

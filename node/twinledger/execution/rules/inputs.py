@@ -26,6 +26,7 @@ from twinledger.twins.records import (
     leaf_origin,
     relationship_origin,
 )
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.binding import find_followed
 from twinledger.twins.rules.deciding import (
     UNREADABLE,
@@ -77,9 +78,12 @@ class Leaf:
             return SeriesSpan.decode(self.raw).latest_us
         return leaf_origin(self.form, self.raw).effective_time_us
 
-    def written_us(self) -> int:
-        """Returns the time of the block that last wrote it."""
-        return leaf_origin(self.form, self.raw).block_time_us
+    def written_us(self, protocol: int) -> int:
+        """Returns the time of the block that last wrote it, unless that brought only old data."""
+        time_us = leaf_origin(self.form, self.raw).block_time_us
+        if self.form is SERIES_FORM and protocol >= old_data.SINCE_PROTOCOL:
+            return old_data.alive_us(self.time_us(), time_us)
+        return time_us
 
 
 @final
@@ -193,8 +197,8 @@ class Inputs:
         key = relationship_key(self._twin.twin_id, RelationshipName(name), target_id)
         return relationship_origin(self._state.get(key) or b"")
 
-    def written_us(self, paths: tuple[str, ...]) -> int:
-        """Returns the last block time at which one of these paths was written; 0 if none was.
+    def written_us(self, paths: tuple[str, ...], protocol: int) -> int:
+        """Returns the last sign of life of any of these paths; 0 if none was written.
 
         A private series may be written at any time, so its silence never begins.
         """
@@ -204,7 +208,7 @@ class Inputs:
         ):
             return CALENDAR_END_US
         leaves = [self._readable_leaf(path) for path in paths]
-        return max([leaf.written_us() for leaf in leaves if leaf is not None], default=0)
+        return max([leaf.written_us(protocol) for leaf in leaves if leaf is not None], default=0)
 
     def records(self, paths: tuple[str, ...]) -> list[bytes]:
         """Returns the record that holds each path; empty if there is none that it may read."""

@@ -34,6 +34,7 @@ from twinledger.execution.rules.turn import (
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay, decode_leaf
 from twinledger.ledger.values import to_wire
 from twinledger.twins import tallies
@@ -50,14 +51,17 @@ from twinledger.twins.rules.deciding import (
 )
 from twinledger.twins.rules.definitions import Action, RuleKind
 from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.old_data import SINCE_PROTOCOL
 from twinledger.twins.rules.planning import plan_action
-from twinledger.twins.rules.progress import FanOut, fan_out_key
+from twinledger.twins.rules.progress import FanOut, encode_skipped, fan_out_key, skipped_prefix
 from twinledger.twins.tree import leaf_salt
 
 _PAGE: Final = 512
 """The most related twins that one transaction reaches from one twin."""
 _PAGE_WORK: Final = 1_000
 """The cost of finding them, and of the record of the progress."""
+_SKIP_WORK: Final = 150
+"""The cost of writing or deleting the record of a twin that has refused."""
 _PART_SHARES: Final = 8
 """The action on one related twin, with that twin's rules, gets one such share of the work."""
 _TRIGGER_SHARES: Final = 2
@@ -223,7 +227,9 @@ class RulePass:
         fan_out, raw = begun.get(key), state.get(key)
         if fan_out is None:
             fan_out = None if raw is None else FanOut.decode(raw)
-            if fan_out is None or not fan_out.goes_on(_version(rule)):
+            if fan_out is None or not (
+                fan_out.goes_on(_version(rule)) or self._may_retry(state, bound, rule, fan_out)
+            ):
                 return
             self._is_due = True
         seed = second_seed(
@@ -231,6 +237,33 @@ class RulePass:
         )
         after = self._reach(state, bound, rule, action, fan_out, seed)
         state.put(key, after.encode(leaf_salt(seed, 0, b"fan-out")))
+
+    def _may_retry(self, state: Overlay, bound: Bound, rule: ActiveRule, fan_out: FanOut) -> bool:
+        """Returns whether a trigger tries the skipped twins of a finished fan-out again.
+
+        That sends old commands and values on purpose, so it is not left to mirrors or strangers.
+        """
+        author, prefix = self._context.authors[0], _skipped_prefix(bound, rule)
+        return (
+            self._context.protocol >= SINCE_PROTOCOL
+            and fan_out.version == _version(rule)
+            and author.role is Role.ADMIN
+            and author.member in (bound.twin.owner, rule.member)
+            and len(state.keys_after(prefix, prefix, 1)) > 0
+        )
+
+    def _next_targets(
+        self, state: Overlay, bound: Bound, rule: ActiveRule, action: Action, fan_out: FanOut
+    ) -> list[str]:
+        """Returns a page of the related or skipped twins; after the end, only of the skipped."""
+        skipped = _skipped_prefix(bound, rule)
+        if fan_out.finished:
+            return _ids_after(state, skipped, fan_out.cursor) or _ids_after(state, skipped, "")
+        targets = _ids_after(state, _related_prefix(bound, action), fan_out.cursor)
+        if self._context.protocol < SINCE_PROTOCOL:
+            return targets
+        # It clears what an earlier firing has skipped, also if that is not related any more.
+        return sorted({*targets, *_ids_after(state, skipped, fan_out.cursor)})[:_PAGE]
 
     def _reach(
         self,
@@ -243,28 +276,41 @@ class RulePass:
     ) -> FanOut:
         """Acts on the next related twins, each by a firing of its own, and returns the progress."""
         budget, cause = self._budget, self.done.cause(bound, fan_out.time_us)
-        prefix = f"relationship/{bound.twin.twin_id}/{action.relationship}/".encode()
-        keys = state.keys_after(prefix, prefix + fan_out.cursor.encode(), _PAGE)
-        values = [to_wire(decode_leaf(each)) for each in fan_out.values]
+        targets = self._next_targets(state, bound, rule, action, fan_out)
+        values = [to_wire(decode_leaf(each)) if each else None for each in fan_out.values]
         inputs, share = self.done.inputs(state, bound, rule), budget.limit // _PART_SHARES
-        cursor, done, failed = fan_out.cursor, 0, 0
-        for key in keys:
+        cursor, taken, done, failed = fan_out.cursor, 0, fan_out.done, fan_out.failed
+        related, skipped = _related_prefix(bound, action), _skipped_prefix(bound, rule)
+        for target in targets:
             if budget.used + 2 * share > budget.limit:  # the second share is for what follows
                 break
             offer_interpreter_lock()
             budget.charge(FIRING_WORK)
-            cursor = TwinId(key[len(prefix) :].decode())
+            cursor, taken, is_refused = target, taken + 1, False
             firing = Firing(rule, bound, cause, seed)
-            firing.related_id = cursor
-            firing.operations = plan_action(action, cursor, cause, values)
-            firing.error = self._own.attempt(inputs.require_aim, action.relationship, cursor)
-            if self.done.fire_within(state, firing, share):
-                done += 1
-            else:
-                failed += 1
-        finished = done + failed == len(keys) < _PAGE
-        done, failed = fan_out.done + done, fan_out.failed + failed
+            firing.related_id = target
+            if state.get(related + target.encode()) is not None:
+                firing.operations = plan_action(action, target, cause, values)
+                aim = action.relationship, TwinId(target)
+                firing.error = self._own.attempt(inputs.require_aim, *aim)
+                is_refused = not self.done.fire_within(state, firing, share)
+                done += int(not is_refused)
+            elif fan_out.finished:
+                firing.left_out = LedgerError(Code.NO_RELATED_TWIN, "it is not related any more")
+                self.done.fire(state, firing)
+            failed += int(is_refused) - int(fan_out.finished)
+            if self._context.protocol >= SINCE_PROTOCOL:
+                self._note_refusal(state, skipped + target.encode(), is_refused, seed)
+        finished = fan_out.finished or taken == len(targets) < _PAGE
         return replace(fan_out, cursor=cursor, done=done, failed=failed, finished=finished)
+
+    def _note_refusal(self, state: Overlay, key: bytes, is_refused: bool, seed: bytes) -> None:
+        if is_refused != (state.get(key) is not None):
+            self._budget.charge(_SKIP_WORK)
+            if is_refused:
+                state.put(key, encode_skipped(leaf_salt(seed, 0, key)))
+            else:
+                state.delete(key)
 
     def _notify(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
         """Raises an event for each way around a rule with terms that this transaction may be."""
@@ -294,6 +340,19 @@ def _version(rule: ActiveRule) -> int:
 
 def _fan_out_key(bound: Bound, rule: ActiveRule) -> bytes:
     return fan_out_key(bound.twin.twin_id, rule.full_name)
+
+
+def _related_prefix(bound: Bound, action: Action) -> bytes:
+    return f"relationship/{bound.twin.twin_id}/{action.relationship}/".encode()
+
+
+def _skipped_prefix(bound: Bound, rule: ActiveRule) -> bytes:
+    return skipped_prefix(bound.twin.twin_id, rule.full_name)
+
+
+def _ids_after(state: Overlay, prefix: bytes, cursor: str) -> list[str]:
+    keys = state.keys_after(prefix, prefix + cursor.encode(), _PAGE)
+    return [key[len(prefix) :].decode() for key in keys]
 
 
 def _beginning(state: Overlay, firing: Firing) -> FanOut:

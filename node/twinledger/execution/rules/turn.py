@@ -17,13 +17,19 @@ from twinledger.twins.access import Access
 from twinledger.twins.change import Detail, chained_salt
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import SeriesSpan
-from twinledger.twins.rules import binding, records
+from twinledger.twins.rules import binding, old_data, records
 from twinledger.twins.rules.deciding import Budget, Read, as_failure
 from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import BEFORE
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
-from twinledger.twins.rules.planning import Cause, plan_actions, plan_values
+from twinledger.twins.rules.planning import (
+    Cause,
+    plan_actions,
+    plan_values,
+    timely_operations,
+    timely_values,
+)
 from twinledger.twins.rules.progress import Watch, watch_key
 from twinledger.twins.rules.watching import Watcher
 from twinledger.twins.tree import leaf_salt
@@ -115,9 +121,20 @@ class Firing:
         error: The reason why it has none, if it failed before they were planned.
         values: The canonical values of its action on each related twin, if it has one.
         related_id: The related twin, if it is that action on one of them.
+        left_out: The reason why it does less than its rule says.
     """
 
-    __slots__ = ("bound", "cause", "error", "operations", "related_id", "rule", "seed", "values")
+    __slots__ = (
+        "bound",
+        "cause",
+        "error",
+        "left_out",
+        "operations",
+        "related_id",
+        "rule",
+        "seed",
+        "values",
+    )
 
     def __init__(self, rule: ActiveRule, bound: Bound, cause: Cause, seed: bytes) -> None:
         self.rule: Final = rule
@@ -128,6 +145,7 @@ class Firing:
         self.error: LedgerError | None = None
         self.values: tuple[bytes, ...] | None = None
         self.related_id = ""
+        self.left_out: LedgerError | None = None
 
     def new_id(self, position: int) -> str:
         """Returns the id of the twin that the action at a position creates."""
@@ -148,6 +166,19 @@ class Firing:
                 self.values = plan_values(action, self.cause, read)
         except EvaluationError as error:
             raise rule_error(error) from None
+
+    def leave_out(self, age: old_data.Age) -> None:
+        """Drops the planned effects for which its cause is too old."""
+        definition = self.rule.definition
+        self.operations = timely_operations(self.operations, age, self.cause)
+        if (action := definition.fan_out) is not None and self.values is not None:
+            self.values = timely_values(action, self.values, age)
+        unsent, unset = old_data.unsent(age, definition), old_data.unset(age, definition)
+        reasons = [f"the time for the command {each} has passed" for each in unsent]
+        reasons += [f"{each} is not set over newer readings" for each in unset]
+        if reasons:
+            code = Code.DEADLINE_PASSED if unsent else Code.VALUE_IS_LATE
+            self.left_out = LedgerError(code, "; ".join(reasons))
 
 
 def rule_error(error: EvaluationError) -> LedgerError:
@@ -202,6 +233,9 @@ class Turn:
             moments.add(second, self._bound.arrivals(self._state))
         watcher = self._watcher()
         watcher.watch(moments)
+        for at, age in enumerate(watcher.ages):
+            if age is not old_data.NEWS:
+                self.firings[at].leave_out(age)
         error, watch = watcher.error, self._watch
         # Else anybody could fill a history with failures, by triggering a rule again and again.
         is_known = watch is not None and watch.failing and not self._bound.is_written
@@ -228,8 +262,8 @@ class Turn:
         self._store()
 
     def _watcher(self) -> Watcher:
-        now_us = self._context.time_us
-        return Watcher(self._rule.definition, self._second, self, now_us, self._budget)
+        now_us, protocol = self._context.time_us, self._context.protocol
+        return Watcher(self._rule.definition, self._second, self, now_us, self._budget, protocol)
 
     def load_watch(self) -> Watch:
         """Returns the rule's memory of the twin, without the runs of another acceptance."""
@@ -244,6 +278,7 @@ class Turn:
             # Nothing has watched the twin in between, or another version has.
             if rule.name not in binding.load_followed(self._state, twin.twin_id):
                 watch.run = watch.late = None
+                watch.debt = old_data.NO_DEBT
         return watch
 
     def _store(self) -> bool:
@@ -273,9 +308,10 @@ class Turn:
         return self._inputs.time_of_cause(paths, self._earlier, now_us)
 
     def written_us(self, is_past: bool) -> int:
-        """Returns the last block time at which a value that must be silent was written, or 0."""
+        """Returns the last sign of life of the values that must be silent, or 0."""
         self._budget.charge(_SILENT_WORK * len(self._second.silent))
-        return (self._earlier if is_past else self._inputs).written_us(self._second.silent)
+        inputs = self._earlier if is_past else self._inputs
+        return inputs.written_us(self._second.silent, self._context.protocol)
 
     def fire(self, time_us: int, read: Read) -> None:
         """Plans a firing with the values of this moment."""

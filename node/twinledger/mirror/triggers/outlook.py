@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState
@@ -92,9 +93,9 @@ class Outlooks:
         self._book = RuleBook(agreed)
         self._limits, self._now_us = agreed.limits, now_us
         budget = transaction_budget(agreed.limits)
-        self._context = Context(
-            b"", agreed, height + 1, now_us, _NO_TRANSACTION, _NO_SALT, (), 0, 0, budget
-        )
+        block = b"", agreed, height + 1, now_us
+        protocol = load_protocol(state).at(height + 1)
+        self._context = Context(*block, _NO_TRANSACTION, _NO_SALT, (), 0, 0, budget, None, protocol)
 
     def of_twin(self, twin_id: str) -> list[Outlook]:
         """Returns those of a twin's rules that can ever be due. Raises DATA_DAMAGED."""

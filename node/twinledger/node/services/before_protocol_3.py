@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
+from itertools import chain
 from typing import Any, Final, cast
 
 from twinledger.consortium.governance.allowances import ALLOWANCE_USED, ALLOWANCES_KEY
@@ -37,6 +38,7 @@ from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.twins.private import bindings
 from twinledger.twins.private.keys import key_range, split_key
+from twinledger.twins.rules import progress
 from twinledger.twins.rules.records import VERSIONS, VersionRecord
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
@@ -59,6 +61,7 @@ _NEW_STATE: Final = (
     b"collection",
     b"former-",
     b"unseen/",
+    progress.SKIPPED,
 )
 _NEW_EVENTS: Final = frozenset(
     [*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]  # they stand last
@@ -262,17 +265,22 @@ def check_mirror(state: SortedState, parts: Iterable[BlockPart] = ()) -> None:
     for part in parts:
         check_transactions(part.body.transactions)
         _check_keys(each.key for each in part.changes.records)
+        for each in part.changes.records:
+            check_rule_record(each.key, each.value)
 
 
 def check_snapshot(state: SortedState) -> None:
     """Does the same for a mirror that starts from the state, and so sees no rule being added."""
     check_mirror(state)
-    for key, raw in state.scan(VERSIONS):
+    _check_keys(key for key, _ in state.scan(progress.SKIPPED))
+    for key, raw in chain(state.scan(VERSIONS), state.scan(progress.WATCHES)):
         check_rule_record(key, raw)
 
 
 def check_rule_record(key: bytes, raw: bytes | None) -> None:
-    """Refuses the record of a rule with `in total`, which would be read as a plain duration."""
+    """Refuses a rule's memory with a debt, and `in total`, which would be read as a duration."""
+    if raw and key.startswith(progress.WATCHES) and progress.has_debt(raw):
+        raise refusal("a rule has left out an action for old samples", VERSION)
     if raw and key.startswith(VERSIONS) and b"in_total" in raw:  # decoding them all is slow
         second = VersionRecord.decode(raw).definition.second
         if second is not None and second.in_total:

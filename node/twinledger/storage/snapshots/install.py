@@ -19,6 +19,7 @@ from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import (
     FAILURE_KINDS,
+    EventKind,
     Receipt,
     decode_refusals,
     receipts_match,
@@ -270,14 +271,17 @@ class _Installation:
             if not receipts_match(receipts, self._chain.header(expected).receipts_root):
                 raise snapshot_invalid(f"the receipts of height {expected} are wrong")
             checked += 1
-            failures = list[int]()
+            failures, fired = list[int](), set[tuple[int, int | None]]()
             for index, receipt in enumerate(map(Receipt.decode, receipts)):
                 if receipt.consumed:
                     yield _location_change(receipt.transaction_id, expected, index)
                 if not receipt.committed:
                     failures.append(index)
                 failures += [index for each in receipt.events if each.kind in FAILURE_KINDS]
-            refused = [each.index for each in decode_refusals(refusals)]
+                kinds = enumerate(each.kind for each in receipt.events)
+                fired |= {(index, at) for at, kind in kinds if kind is EventKind.RULE_FIRED}
+            reasons = ((each.index, each.failed_operation) for each in decode_refusals(refusals))
+            refused = [each[0] for each in reasons if each not in fired]  # those left something out
             if refused != failures[: len(refused)]:
                 raise snapshot_invalid(
                     f"the refusals of height {expected} do not match its receipts"

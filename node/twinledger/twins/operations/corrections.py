@@ -186,7 +186,8 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         times_us = [change.time_us for change in operation.changes if not change.withdrawn]
         if context.details is not None:
             at, kind = context.operation_index, EventKind.SAMPLES_CORRECTED
-            context.details.append(Detail(at, kind, twin.twin_id, path, times_us, values, span))
+            detail = Detail(at, kind, twin.twin_id, path, times_us, values, span, context.authors)
+            context.details.append(detail)
         counted, before = _take_recount(state, hour, operation.changes, context)
         if span is None:
             raise LedgerError(Code.DATA_DAMAGED, f"{path} of {twin.twin_id} has only totals")

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
+from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.context import Context, WorkBudget
 from twinledger.consortium.storing import is_removed
 from twinledger.ledger.canonical import CanonicalValue, MapForm, encode
@@ -290,7 +291,14 @@ def require_all_parties(state: StateView, twin: TwinRecord, context: Context, ac
 
 def require_parties(state: StateView, terms: Terms | None, context: Context, action: str) -> None:
     """Raises PARTY_MISSING unless an admin or a delegate of each remaining party is an author."""
-    signed = {each.member for each in context.authors if each.role in VOTERS}
+    require_signed(state, terms, context.authors, action)
+
+
+def require_signed(
+    state: StateView, terms: Terms | None, authors: Iterable[IdentityRecord], action: str
+) -> None:
+    """Does the same for the authors of an earlier operation."""
+    signed = {each.member for each in authors if each.role in VOTERS}
     parties = () if terms is None else terms.parties
     if missing := [each for each in _members(state, parties) if each not in signed]:
         raise LedgerError(Code.PARTY_MISSING, f"{action}, which needs {' and '.join(missing)}")

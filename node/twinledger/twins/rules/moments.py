@@ -234,6 +234,17 @@ class Moments:
         for column in self._columns:
             column.value = _UNSET
 
+    def suppose(self, key: str, value: object, previous: object) -> None:
+        """Outside a pass, gives a series that got samples this value and this previous one."""
+        for column in self._columns:
+            if column.key == key:
+                column.value, column.previous, column.has_moved = value, previous, True
+
+    @property
+    def active_keys(self) -> list[str]:
+        """The series of the condition that got samples or were corrected, ascending."""
+        return sorted([each.key for each in self._columns if each.is_active])
+
     def advance(self) -> None:
         """Goes to the pass's next moment. Samples of one series with one time have one each."""
         time_us, taken = self.next_us, 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final, assert_never
 
 from twinledger.ledger.canonical import encode
@@ -10,6 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import to_wire
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read
 from twinledger.twins.rules.definitions import Action, ActionKind, Definition
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
@@ -114,11 +115,15 @@ def plan_values(action: Action, cause: Cause, read: Read) -> tuple[bytes, ...]:
 
 
 def plan_action(
-    action: Action, twin_id: str, cause: Cause, values: list[value_pb2.Value]
+    action: Action, twin_id: str, cause: Cause, values: Sequence[value_pb2.Value | None]
 ) -> list[Operation]:
-    """Returns the operations of one action on a twin, given the values of its expressions."""
+    """Returns the operations of one action on a twin, given the values of its expressions.
+
+    An assignment whose value is None is left out.
+    """
     fields: dict[str, Any] = {"twin_id": twin_id, "observed_at_us": cause.observed_at_us}
-    changes = [_change(path, values[at]) for at, (path, _) in enumerate(action.assignments)]
+    assigned = zip(action.assignments, values, strict=False)
+    changes = [_change(path, value) for (path, _), value in assigned if value is not None]
     if action.kind is ActionKind.SET:
         return [Operation(update_twin=operation_pb2.UpdateTwin(changes=changes, **fields))]
     if action.kind is ActionKind.CREATE:
@@ -140,6 +145,39 @@ def plan_action(
     if action.kind is ActionKind.RAISE:
         return [Operation(raise_event=operation_pb2.RaiseEvent(**fields))]
     assert_never(action.kind)
+
+
+def timely_operations(
+    operations: list[Operation], age: old_data.Age, cause: Cause
+) -> list[Operation]:
+    """Returns those planned operations that a firing of an age keeps. It shortens updates."""
+    kept = []
+    for each in operations:
+        is_kept = age.debt is None
+        if each.HasField("send_command"):
+            is_kept = old_data.sends(age, each.send_command.deadline_us - cause.block_time_us)
+        elif each.HasField("update_twin"):
+            changes = each.update_twin.changes
+            for at in reversed(range(len(changes))):
+                is_desired = changes[at].section == operation_pb2.SECTION_DESIRED
+                if not old_data.sets(age, "desired/" if is_desired else "reported/"):
+                    del changes[at]
+            is_kept = len(changes) > 0
+        if is_kept:
+            kept.append(each)
+    return kept
+
+
+def timely_values(
+    action: Action, values: tuple[bytes, ...], age: old_data.Age
+) -> tuple[bytes, ...] | None:
+    """Does the same to the result of `plan_values`. Returns None if nothing is left to do."""
+    if not old_data.acts(age, action):
+        return None
+    if action.kind is ActionKind.SEND:
+        return values
+    assigned = zip(action.assignments, values, strict=True)
+    return tuple([value if old_data.sets(age, path) else b"" for (path, _), value in assigned])
 
 
 def _change(rule_path: str, value: value_pb2.Value | None) -> operation_pb2.PropertyChange:

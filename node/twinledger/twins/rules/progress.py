@@ -2,6 +2,7 @@
 
 watch/ID/MEMBER/NAME        since when the condition of a `when` is true, and when it last fired
 fan-out/ID/MEMBER/NAME      how far its action on each related twin has come
+skipped/ID/MEMBER/NAME/PART a related twin that has refused that action, under protocol 3
 
 All versions of a rule share them. Those who administer the twin may read them.
 """
@@ -14,11 +15,17 @@ from typing import Any, Final, final
 from twinledger.ledger.canonical import CanonicalValue, MapForm
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateView, split_leaf
+from twinledger.twins.rules.old_data import NO_DEBT, Debt
 
 WATCHES: Final[bytes] = b"watch/"
 FAN_OUTS: Final[bytes] = b"fan-out/"
+SKIPPED: Final[bytes] = b"skipped/"
 
 _WATCH: Final = MapForm(acceptance=int, failing=bool, fired=list, late=list, run=list, salt=bytes)
+_WATCH_WITH_DEBT: Final = MapForm(
+    acceptance=int, debt=list, failing=bool, fired=list, late=list, run=list, salt=bytes
+)
+_SKIPPED: Final = MapForm(salt=bytes)
 _FAN_OUT: Final = MapForm(
     cursor=str,
     done=int,
@@ -61,9 +68,10 @@ class Watch:
         late: The run among samples that arrived after later ones.
         fired_us: The time of the last firing, if the rule has a dead time.
         late_fired_us: The same for the firings that late samples caused.
+        debt: What its firings have left out for their age, and still owe.
     """
 
-    __slots__ = ("acceptance", "failing", "fired_us", "late", "late_fired_us", "run")
+    __slots__ = ("acceptance", "debt", "failing", "fired_us", "late", "late_fired_us", "run")
 
     def __init__(self) -> None:
         self.acceptance: int = 0
@@ -72,30 +80,45 @@ class Watch:
         self.late: Run | None = None
         self.fired_us: int | None = None
         self.late_fired_us: int | None = None
+        self.debt: Debt = NO_DEBT
 
     def content(self) -> list[CanonicalValue]:
         """Returns the values that decide whether it has changed; none if it needs no record."""
         has_fired = self.fired_us is not None or self.late_fired_us is not None
-        if self.run is None and self.late is None and not self.failing and not has_fired:
+        has_run = self.run is not None or self.late is not None
+        if not (has_run or self.failing or has_fired or self.debt != NO_DEBT):
             return []
         fired: list[CanonicalValue] = [self.fired_us, self.late_fired_us]
-        return [self.failing, fired, _items(self.late), _items(self.run)]
+        debt: list[CanonicalValue] = [self.debt.unsent_us, self.debt.is_unset]
+        return [debt, self.failing, fired, _items(self.late), _items(self.run)]
 
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf of one that has content."""
-        return _WATCH.encode(self.acceptance, *self.content(), salt)
+        if self.debt != NO_DEBT:
+            return _WATCH_WITH_DEBT.encode(self.acceptance, *self.content(), salt)
+        return _WATCH.encode(self.acceptance, *self.content()[1:], salt)
 
     @staticmethod
     def decode(raw: bytes) -> Watch:
         """Reads the record in the state, or raises DATA_DAMAGED."""
         watch = Watch()
-        watch.acceptance, watch.failing, fired, late, run, _ = split_leaf(_WATCH, raw)
+        fields = split_leaf(_WATCH_WITH_DEBT if has_debt(raw) else _WATCH, raw)
+        watch.acceptance = fields[0]
+        watch.failing, fired, late, run, _ = fields[-5:]
         try:
+            if has_debt(raw):
+                unsent_us, is_unset = fields[1]
+                watch.debt = Debt(unsent_us, is_unset)
             watch.fired_us, watch.late_fired_us = fired
             watch.late, watch.run = _run(late), _run(run)
         except (TypeError, ValueError):
             raise LedgerError(Code.DATA_DAMAGED, "the record of a rule's condition") from None
         return watch
+
+
+def has_debt(raw: bytes) -> bool:
+    """Returns whether the record of a `Watch` has the entry that protocol 3 adds."""
+    return _WATCH_WITH_DEBT.has_size_of(raw)
 
 
 def _items(run: Run | None) -> list[CanonicalValue]:
@@ -116,11 +139,12 @@ class FanOut:
     Attributes:
         version: The number of the rule's version that fired.
         time_us: The time of the cause.
-        values: The canonical values of the action, as they were computed at the firing.
+        values: The canonical values of the action, as they were computed at the firing. That of
+            an assignment that is left out is empty.
         total: The number of related twins at the firing.
-        cursor: The last twin that it has reached; empty before the first.
+        cursor: The last twin that it has reached or tried again; empty before the first.
         done: The twins on which it has acted.
-        failed: The twins for which the action was refused.
+        failed: The twins for which the action was refused, and has not succeeded since.
         finished: Whether no twin is left.
     """
 
@@ -160,6 +184,22 @@ def watch_key(twin_id: str, rule: str) -> bytes:
 def fan_out_key(twin_id: str, rule: str) -> bytes:
     """Returns the state key of a `FanOut`, given a rule's name without a version."""
     return FAN_OUTS + f"{twin_id}/{rule}".encode()
+
+
+def skipped_prefix(twin_id: str, rule: str) -> bytes:
+    """Returns the state key of a twin that has refused a `FanOut`, without that twin's id."""
+    return SKIPPED + f"{twin_id}/{rule}/".encode()
+
+
+def encode_skipped(salt: bytes) -> bytes:
+    """Returns the record of such a twin. Its key says all."""
+    return _SKIPPED.encode(salt)
+
+
+def decode_skipped(raw: bytes) -> bytes:
+    """Returns the salt in that record, or raises DATA_DAMAGED."""
+    salt: bytes = split_leaf(_SKIPPED, raw)[0]
+    return salt
 
 
 def find_fan_out(state: StateView, twin_id: str, rule: str) -> FanOut | None:

@@ -7,6 +7,8 @@ Two clocks measure a run. Samples and updates measure it by their own times, so 
 fires as it would have then. Between them block time goes on, and the run is due when the rest of
 its duration has passed since the ledger heard of it. No writer can put that time off.
 
+Under protocol 3 each firing has an `Age`, by which `old_data` decides what it leaves out.
+
 Execution and ``twinledger rule try`` both decide here. Nothing here needs a state.
 """
 
@@ -16,11 +18,13 @@ from typing import Final, Protocol, final
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read, as_failure, holds, is_true
 from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
+from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt
 from twinledger.twins.rules.progress import Run, Watch
 
 
@@ -96,12 +100,33 @@ class Watcher:
 
     Attributes:
         error: The first failure of the condition. A moment at which it fails counts as not true.
+        ages: After `watch`, that of each firing, in their order. All are news before protocol 3.
     """
 
     def __init__(
-        self, definition: Definition, second: Second, subject: Subject, now_us: int, budget: Budget
+        self,
+        definition: Definition,
+        second: Second,
+        subject: Subject,
+        now_us: int,
+        budget: Budget,
+        protocol: int = 2,
     ) -> None:
         self.error: EvaluationError | None = None
+        self.ages: Final[list[Age]] = []
+        self._definition: Final = definition
+        self._knows_old_data: Final[bool] = protocol >= old_data.SINCE_PROTOCOL
+        self._minds_age: Final[bool] = (
+            self._knows_old_data
+            and not second.silent
+            and any(old_data.commands(each) for each in definition.actions)
+        )
+        self._newest = -1
+        """The position in `ages` of the last firing that no late sample caused."""
+        self._heard_us = NO_TIME
+        """The time of the newest reading in this transaction."""
+        self._truth = False
+        """The last one that was taken."""
         self._condition: Final = definition.expression
         self._dead_time_us: Final = definition.dead_time_us
         self._second: Final = second
@@ -140,6 +165,8 @@ class Watcher:
             moments.is_resting = True
             self._fire_if_due(moments.read, False)
             self._memory().run = self._run
+        if self._minds_age:
+            self._settle_debt(moments)
 
     def holds(self, read: Read) -> bool:
         """Returns whether the condition is true. A failure is not noted."""
@@ -156,6 +183,7 @@ class Watcher:
             if is_measured and self._has_lasted(self._run, time_us):
                 self._fire_run((self._subject.past() if moments.is_first else None) or read)
             moments.advance()
+            self._heard_us = time_us
             self._take(self._is_true(read), time_us, read)
             if is_measured:
                 self._hasten(time_us)
@@ -170,8 +198,11 @@ class Watcher:
         is_waiting = run is not None and run.acted_us == 0
         begins = truth and run is None and (self._is_known or not self._was_true())
         change_us = None
-        if (is_waiting or begins) and not second.silent:
+        may_pay = truth and self._minds_age and self._memory().debt != NO_DEBT
+        if (is_waiting or begins or may_pay) and not second.silent:
             change_us = self._subject.change_us()
+        if change_us is not None:
+            self._heard_us = change_us
         if change_us is not None and self._has_lasted(run, change_us):
             self._fire_run(self._subject.past() or read)
         self._take(truth, self._now_us if change_us is None else change_us, read)
@@ -182,6 +213,7 @@ class Watcher:
 
     def _take(self, truth: bool, time_us: int, read: Read) -> None:
         """Begins, continues or ends the present run."""
+        self._truth = truth
         if not truth:
             self._run = None
         elif not self._is_known and self._was_true():
@@ -208,11 +240,13 @@ class Watcher:
             return False
         return time_us - run.since_us >= self._second.duration_us
 
-    def _fire_run(self, read: Read) -> None:
+    def _fire_run(self, read: Read, is_due: bool = False) -> None:
         run = self._run
         if run is not None:
             run.acted_us = self._now_us
-            self._fire(min(run.since_us + self._second.duration_us, self._now_us), read, False)
+            time_us = min(run.since_us + self._second.duration_us, self._now_us)
+            # A trigger that comes late makes no reading old.
+            self._fire(time_us, read, False, run.until_us if is_due else self._now_us)
 
     def _fire_if_due(self, read: Read, is_past: bool) -> None:
         run, second = self._run, self._second
@@ -225,10 +259,35 @@ class Watcher:
         if time_us > self._now_us:
             run.acted_us = 0  # a write has ended the last silence
         elif second.silent:
+            # A sample that is older than the duration does not end a silence that was reported.
+            is_reported = self._knows_old_data and run.acted_us != 0 and not is_past
             run.acted_us = self._now_us
-            self._fire(time_us, read, False)
+            if not is_reported:
+                self._fire(time_us, read, False, time_us)
         else:
-            self._fire_run(read)
+            self._fire_run(read, True)
+
+    def _settle_debt(self, moments: Moments) -> None:
+        """Lets the newest reading vouch for the last firing, or pay what an earlier one owes."""
+        run, rule, watch = self._run, self._definition, self._memory()
+        is_borne_out = self._truth and (run is None or run.acted_us != 0)
+        is_heard, heard_age_us = self._heard_us != NO_TIME, self._now_us - self._heard_us
+        if self._newest >= 0:
+            age = self.ages[self._newest]
+            if is_borne_out:
+                age = Age(min(age.age_us, heard_age_us) if is_heard else age.age_us)
+            self.ages[self._newest], watch.debt = age, old_data.debt_of(age, rule)
+        elif is_borne_out and is_heard:
+            age = Age(heard_age_us, False, watch.debt)
+            if any(old_data.acts(age, each) for each in rule.actions):
+                moments.end()
+                moments.is_resting = True
+                self.ages.append(age)
+                watch.debt = old_data.debt_of(age, rule)
+                self._subject.fire(self._heard_us, moments.read)
+        # With a dead time it outlasts the run, because the next one may be held back.
+        if not is_borne_out and self._dead_time_us == 0:
+            watch.debt = NO_DEBT
 
     def _watch_corrected(self, moments: Moments) -> None:
         """Fails if a corrected value begins a run: the samples around it decide on its length."""
@@ -285,14 +344,14 @@ class Watcher:
 
     def _fire_late(self, run: Run, read: Read) -> None:
         run.acted_us = self._now_us
-        self._fire(run.since_us + self._second.duration_us, read, True)
+        self._fire(run.since_us + self._second.duration_us, read, True, self._now_us)
 
     def _is_in_present_run(self, time_us: int, recent_us: int) -> bool:
         if self._second.is_timed:
             return self._run is not None and time_us >= self._run.since_us
         return time_us >= recent_us and self._was_true()
 
-    def _fire(self, time_us: int, read: Read, is_late: bool) -> None:
+    def _fire(self, time_us: int, read: Read, is_late: bool, heard_at_us: int) -> None:
         if self._dead_time_us:
             watch = self._memory()
             for last_us in (watch.fired_us, watch.late_fired_us):
@@ -303,7 +362,18 @@ class Watcher:
                 watch.late_fired_us = time_us
             else:
                 watch.fired_us = time_us
+        self.ages.append(self._age(heard_at_us - time_us, is_late) if self._minds_age else NEWS)
         self._subject.fire(time_us, read)
+
+    def _age(self, age_us: int, is_late: bool) -> Age:
+        """Returns the age of the next firing, as long as no later reading vouches for it."""
+        age = Age(max(age_us, 0), is_late or age_us > OLD_US)
+        if not is_late:
+            self._newest = len(self.ages)
+        elif age_us < self._dead_time_us:  # it may hold back a run that begins now
+            watch, new = self._memory(), old_data.debt_of(age, self._definition)
+            watch.debt = Debt(max(watch.debt.unsent_us, new.unsent_us), new.is_unset)
+        return age
 
     def _is_true(self, read: Read) -> bool:
         try:

@@ -5,17 +5,30 @@ from dataclasses import replace
 from tests.support.execution.chain import MAKER, Chain
 from tests.support.execution.contracts import raised, ruled
 from tests.support.execution.ruling import adopt, fired, reported
-from tests.support.ledger.wire import create, relate, retire, set_, unrelate, update
+from tests.support.ledger.wire import (
+    create,
+    delete_rule,
+    put_rule,
+    relate,
+    retire,
+    set_,
+    unrelate,
+    update,
+)
+from tests.support.reference.comparison import Both
 from twinledger.client.operations import trigger_rule
 from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.rules.progress import find_fan_out
 
 RECALL = "when recalled then set defective = why on each includes"
+OPERATORS = "member:utility:operator"
 TRIGGER = trigger_rule("utility/a", "pump")
 
 
-def lot(count, body=RECALL, work=DEFAULT_LIMITS.max_block_work):
-    chain = ruled(body, chain=Chain(replace(DEFAULT_LIMITS, max_block_work=work)))
+def lot(count, body=RECALL, work=DEFAULT_LIMITS.max_block_work, protocol=2):
+    limits = replace(DEFAULT_LIMITS, max_block_work=work)
+    chain = ruled(body, chain=(Chain if protocol == 2 else Both)(limits), protocol=protocol)
     parts = [f"part-{number:03}" for number in range(count)]
     for first in range(0, count, 20):
         steps = [
@@ -127,3 +140,59 @@ def test_many_lots_can_be_recalled_in_one_transaction():
     changes = (set_("recalled", True), set_("why", 1))
     assert fired(chain.submit(*[update(each, *changes) for each in ("pump", *lots)]))
     assert finish(chain)[-1] == parts[-1]
+
+
+def lock(chain, parts):
+    for each in parts:
+        rule = put_rule(each, OPERATORS, Permission.WRITE, effect=Effect.REVOKE)
+        assert chain.submit(rule).committed
+
+
+def unlock(chain, parts):
+    for each in parts:
+        assert chain.submit(delete_rule(each, OPERATORS, effect=Effect.REVOKE)).committed
+
+
+def skipped(chain):
+    return [key.decode().rpartition("/")[2] for key, _ in chain.state.scan(b"skipped/")]
+
+
+def test_under_protocol_3_a_trigger_of_the_owner_tries_only_the_skipped_parts_again():
+    chain, parts = lot(4, protocol=3)
+    lock(chain, parts[1:3])
+    recall(chain)
+    assert (progress(chain), skipped(chain)) == ((2, 2, 4, True), parts[1:3])
+    unlock(chain, parts[2:3])
+    assert chain.outcome(TRIGGER, by=[MAKER]) == "RULE_NOT_DUE"
+    assert reached(chain.submit(TRIGGER)) == [parts[2]]
+    unlock(chain, parts[1:2])
+    assert reached(chain.submit(TRIGGER)) == [parts[1]]
+    assert (progress(chain), skipped(chain)) == ((4, 0, 4, True), [])
+    assert reported(chain, parts[1]) == {"defective": "crack"}
+    assert chain.outcome(TRIGGER) == "RULE_NOT_DUE"
+
+
+def test_parts_that_go_on_refusing_do_not_keep_a_retry_from_the_others():
+    chain, parts = lot(40, work=20_000, protocol=3)
+    lock(chain, parts)
+    recall(chain)
+    finish(chain)
+    unlock(chain, parts[-1:])
+    rounds = []
+    while sum(map(len, rounds)) < len(parts):
+        rounds.append([each.related_id for each in chain.submit(TRIGGER).firings])
+    assert len(rounds) > 1
+    assert [it for each in rounds for it in each] == parts
+    assert progress(chain) == (1, 39, 40, True)
+
+
+def test_a_skipped_part_that_is_not_related_any_more_counts_no_longer():
+    chain, parts = lot(3, protocol=3)
+    lock(chain, parts[:2])
+    recall(chain)
+    chain.submit(unrelate("pump", "includes", parts[0]), update("pump", set_("recalled", False)))
+    recall(chain)
+    assert (progress(chain), skipped(chain)) == ((1, 1, 2, True), [parts[1]])
+    chain.submit(unrelate("pump", "includes", parts[1]))
+    (firing,) = chain.submit(TRIGGER).firings
+    assert (firing.has_left_out, firing.events, progress(chain)) == (True, (), (1, 0, 2, True))

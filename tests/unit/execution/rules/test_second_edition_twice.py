@@ -12,7 +12,7 @@ from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, Chain
 from tests.support.execution.hostile import copied
 from tests.support.execution.protocol_2 import upgraded
 from tests.support.execution.ruling import MODEL, adopt, adopted, definition, fired
-from tests.support.execution.second_edition_traffic import BODIES
+from tests.support.execution.second_edition_traffic import BODIES, BODIES_OF_3
 from tests.support.ledger.wire import create, migrate, relate, set_, update
 from tests.support.lengths import endurance
 from tests.support.reference.comparison import NOTICES, Both, run_second_edition
@@ -38,8 +38,8 @@ SELDOM: Final = {
 
 
 @cache
-def founded(work: int) -> Chain:
-    return founded_later(Both, replace(DEFAULT_LIMITS, max_block_work=work))
+def founded(work: int, version: int = 2) -> Chain:
+    return founded_later(Both, replace(DEFAULT_LIMITS, max_block_work=work), version)
 
 
 @pytest.mark.slow
@@ -64,6 +64,20 @@ def test_both_agree_on_traffic_that_reaches_all_of_it(
         print(f"seed {seed}")
         counted += run_second_edition(copied(founded(BLOCK_WORK[seed % 3])), seed, rounds)
     assert expected - set(counted) == set()
+
+
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.timeout(7_200)
+def test_both_agree_on_old_data_and_skipped_twins_under_protocol_3():
+    counted = Counter[str]()
+    for seed in range(endurance(full=20, soak=1_000)):
+        print(f"seed {seed}")
+        counted += run_second_edition(
+            copied(founded(BLOCK_WORK[seed % 3], 3)), seed, 40, BODIES_OF_3
+        )
+    left_out = {f"left out for {each}" for each in ("DEADLINE_PASSED", "VALUE_IS_LATE")}
+    assert {*left_out, "skipped/", "skipped/ deleted"} - set(counted) == set()
 
 
 def test_both_forget_the_model_of_a_rejected_transaction():

@@ -1,0 +1,255 @@
+"""The sections "Old data", "Mending a series" and "Skipped twins" of protocol-3.md, once more."""
+
+from typing import Any, Final
+
+from tests.support.reference.second_corrections import HOUR, hour_of, month_number
+from tests.support.reference.second_edition import TARGETS_AT_ONCE, TOUCHES, SecondEdition
+from tests.support.reference.second_implementation import (
+    Map,
+    State,
+    decode,
+    encode,
+    get,
+    matches,
+    need,
+)
+from tests.support.reference.second_rules import MISSING, Plan, Rule, salted
+from tests.support.reference.second_turns import (
+    ACTED,
+    NO_DEBT,
+    UNTIL,
+    Deciding,
+    Firing,
+    Moment,
+    Turn,
+    waits,
+)
+
+TEN_MINUTES_US: Final = 600_000_000
+
+
+def desired_in(action: Map) -> list[bool]:
+    """For each assignment of a `set`, whether it is of a desired value."""
+    paths = [path for path, _ in action["assignments"] if action["kind"] == "set"]
+    return [path.startswith("desired/") for path in paths]
+
+
+class DecidingByAge(Deciding):
+    """Stage 2 for a `when` that commands. An age is [age, superseded, the debt that it pays]."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        actions = self.rule.tree["actions"]
+        self.timeouts = [each["timeout_us"] for each in actions if each["kind"] == "send"]
+        self.has_desired = any(any(desired_in(each)) for each in actions)
+        is_silent = bool(self.rule.tree["second"]["silent"])
+        self.commands = not is_silent and bool(self.timeouts or self.has_desired)
+        self.ages: list[list[Any]] = []
+        self.last: list[Any] = []
+        self.is_true, self.is_settling = False, False
+        self.newest: int | None = None
+
+    def take(self, truth: bool, time: int, moment: Moment) -> None:
+        self.is_true = truth
+        super().take(truth, time, moment)
+
+    def hasten(self, time: int) -> None:
+        self.newest = time
+        super().hasten(time)
+
+    def wants_time(self, truth: bool) -> bool:
+        owes = truth and self.commands and self.memory.load()["debt"] != NO_DEBT
+        return owes or super().wants_time(truth)
+
+    def settle(self, moment: Moment) -> None:
+        if self.silent and not moment.old and self.run and self.run[ACTED]:
+            self.ledger.pay(15 * len(self.silent))
+            written = self.ledger.last_written(self.rule, self.states[0], self.silent)
+            if self.run[ACTED] <= written:
+                is_old = max(self.run[UNTIL], written + self.duration) <= self.now
+                self.run[ACTED] = self.now if is_old else 0
+            return
+        self.is_settling = True
+        super().settle(moment)
+        self.is_settling = False
+
+    def debt_after(self, age: int, *, is_superseded: bool) -> list[Any]:
+        return [age * any(it <= age for it in self.timeouts), is_superseded and self.has_desired]
+
+    def fire(self, time: int, moment: Moment, item: int) -> None:
+        count = len(self.outcomes)
+        super().fire(time, moment, item)
+        if len(self.outcomes) == count or not self.commands:
+            return
+        age = max(0, (self.run[UNTIL] if self.is_settling else self.now) - time)
+        self.ages.append([age, item == 1 or age > TEN_MINUTES_US, None])
+        if item == 0:
+            self.last = self.ages[-1]
+        elif age < self.rule.tree["dead_time_us"]:
+            old, new = self.memory.load()["debt"], self.debt_after(age, is_superseded=True)
+            self.memory.items["debt"] = [max(old[0], new[0]), new[1]]
+
+    def can_pay(self, debt: list[Any], age: int) -> bool:
+        return (debt[1] and self.has_desired) or any(age < it <= debt[0] for it in self.timeouts)
+
+    def conclude(self) -> None:
+        if not self.commands:
+            return
+        debt, is_borne_out = self.memory.load()["debt"], self.is_true and not waits(self.run)
+        fresh = [] if self.newest is None else [self.now - self.newest]
+        if self.last:
+            if is_borne_out:
+                self.last[:2] = min([self.last[0], *fresh]), False
+            debt = self.debt_after(self.last[0], is_superseded=self.last[1])
+        elif is_borne_out and self.newest is not None and self.can_pay(debt, fresh[0]):
+            self.plan(self.newest, Moment())
+            self.ages.append([fresh[0], False, debt])
+            debt = self.debt_after(min(fresh[0], debt[0]), is_superseded=False)
+        is_kept = is_borne_out or self.rule.tree["dead_time_us"]
+        self.memory.items["debt"] = debt if is_kept else NO_DEBT
+        self.outcomes = [
+            each and self.shortened(each, *age)
+            for each, age in zip(self.outcomes, self.ages, strict=True)
+        ]
+
+    def shortened(self, firing: Firing, age: int, is_superseded: bool, debt: Any) -> Firing:
+        def sends(timeout: int) -> bool:
+            return age < timeout and (not debt or timeout <= debt[0])
+
+        def sets(is_desired: bool) -> bool:
+            return not is_superseded and (not debt or debt[1]) if is_desired else not debt
+
+        effects, values = [], firing.values
+        for each in firing.plan.effects:
+            if each.HasField("update_twin"):
+                kept = [it for it in each.update_twin.changes if sets(it.section == 2)]
+                each.update_twin.ClearField("changes")
+                each.update_twin.changes.extend(kept)
+                effects += [each] * bool(kept)
+            elif each.HasField("send_command"):
+                effects += [each] * sends(each.send_command.deadline_us - self.now)
+            elif not debt:
+                effects.append(each)
+        for action in (it for it in self.rule.tree["actions"] if "each" in it):
+            if action["kind"] == "send":
+                values = values if sends(action["timeout_us"]) else None
+            else:
+                pairs = zip(values or (), desired_in(action), strict=True)
+                values = [raw if sets(is_desired) else b"" for raw, is_desired in pairs]
+                values = values if any(values) else None
+        return Firing(firing.plan._replace(effects=effects), values)
+
+
+class OldData(SecondEdition):
+    """What version 3 changes in the stages after a transaction."""
+
+    deciding = DecidingByAge
+
+    def last_written(self, rule: Rule, state: State, paths: list[str]) -> int:
+        records = [decode(raw) for path in paths if (raw := self.leaf(rule, state, path))]
+        times = [(int(it["origin"]["block_time"]), it.get("latest_us", 2**63)) for it in records]
+        return max(map(min, times), default=0)
+
+    # "Mending a series"
+
+    def correct_samples(self, m: Any) -> Any:
+        self.correctors = getattr(self, "correctors", {}) | {self.operation: self.authors}
+        return super().correct_samples(m)
+
+    def bounds(self, name: str, series: Map) -> list[Any]:
+        """Those of the sample before the latest; none unless they are numbers."""
+        if series["count"] == 1:
+            return [MISSING, MISSING]
+        hour = last = hour_of(series["latest_us"])
+        if get(self.state, f"totals/{name}/{hour}")[1] == 1:
+            hours = [it for it in self.below(f"totals/{name}/") if matches(HOUR, it) and it < last]
+            hour = max(it for it in hours if get(self.state, f"totals/{name}/{it}")[1])
+            self.pay(30 * (month_number(last) - month_number(hour) + 1))
+        _, samples, numbers, least, greatest, *_ = get(self.state, f"totals/{name}/{hour}")
+        return [least, greatest] if samples == numbers else []
+
+    def need_mended(self, turn: Turn, end: Moment) -> None:
+        twin_id, olds, news, bounds = turn.rule.twin_id, Map(), Map(), Map()
+        is_replaced = False
+        need(turn.looks_back and any(turn.columns[each].corrected for each in turn.active))
+        for key in sorted(turn.active):
+            name, before = key.removeprefix("telemetry/"), turn.columns[key].before
+            deeds = [it for it in self.done if it[1:3] == (twin_id, name) and it[0] not in TOUCHES]
+            if not before or any(each.kind == "record" for each in deeds):
+                continue
+            self.pay(100)
+            after, pair, is_new = (
+                get(self.state, f"telemetry/{twin_id}/{name}"),
+                [MISSING] * 2,
+                False,
+            )
+            if after:
+                if all(encode(after[it]) == encode(before[it]) for it in ("latest_us", "value")):
+                    continue
+                is_new = any(it.sample and it.sample[0] == after["latest_us"] for it in deeds)
+                pair = self.bounds(f"{twin_id}/{name}", after) or [after["value"]] * 2 * (
+                    not is_new
+                )
+            if pair:
+                olds[key], news[key] = before["value"], after["value"] if after else MISSING
+                bounds[key], is_replaced = pair, is_replaced or is_new
+
+        def is_true(present: Map, previous: Map) -> bool:
+            return turn.value(Moment(0, present, previous, end.first)) is True
+
+        need(news)
+        for side in ({key: pair[at] for key, pair in bounds.items()} for at in (0, 1)):
+            need(is_true(news, side) or not (is_replaced or is_true(olds, side)))
+        need(is_replaced or is_true(news, news))
+        self.need_parties(turn.rule, set(news))
+
+    def need_parties(self, rule: Rule, keys: set[str]) -> None:
+        authors = self.authors
+        for at in self.kept:
+            named = {(it.kind, it.twin_id, f"telemetry/{it.name}") for it in self.deeds[at]}
+            if named & {("correct", rule.twin_id, key) for key in keys}:
+                self.authors = self.correctors[at]
+                self.need_agreement(self.terms_of(rule.version)["parties"])
+        self.authors = authors
+
+    # "Skipped twins"
+
+    def skipped(self, rule: Rule) -> str:
+        return f"skipped/{rule.twin_id}/{rule.version.split('@')[0]}/"
+
+    def retries(self, rule: Rule) -> bool:
+        author, owner = self.signers[0], self.record_of(rule.twin_id)["owner"]
+        is_allowed = author.role == 1 and author.member in (owner, rule.author.member)
+        return is_allowed and bool(self.below(self.skipped(rule)))
+
+    def perform(self, operation: Any) -> Any:
+        if self.operation < len(self.body.operations):
+            self.signers = self.authors
+        return super().perform(operation)
+
+    def go_on(
+        self, rule: Rule, position: int, record: Map, targets: list[str], seed: bytes
+    ) -> None:
+        skipped, is_retry = self.below(self.skipped(rule)), record.get("finished", False)
+        listed = skipped if is_retry else sorted({*targets, *skipped})
+        taken = [each for each in listed if each > record["cursor"]] or listed * is_retry
+        is_last, taken = len(taken) < TARGETS_AT_ONCE, taken[:TARGETS_AT_ONCE]
+        while taken and self.rule_work + 2 * (self.most_work // 8) <= self.most_work:
+            record["cursor"] = target = taken.pop(0)
+            part, key, is_refused = (
+                rule._replace(related_id=target),
+                self.skipped(rule) + target,
+                False,
+            )
+            record["failed"] -= is_retry
+            if target in targets:
+                is_refused = not self.reach(part, position, record, seed)
+                record["failed" if is_refused else "done"] += 1
+            else:
+                self.pay(200)
+                if is_retry:
+                    self.fire(part, Plan(record["time_us"], seed, []))
+            self.pay(150 * (is_refused != (target in skipped)))
+            if not (is_refused and target in skipped):
+                self.put_unless_empty(key, is_refused and {"salt": salted(seed, 0, key)})
+        record["finished"] = is_retry or (is_last and not taken)

@@ -1,0 +1,159 @@
+"""Under protocol 3 old data commands no machine, and is no sign of life."""
+
+import pytest
+
+from tests.support.execution.chain import START_US
+from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ruled, samples
+from tests.support.execution.protocol_2 import correcting
+from tests.support.execution.ruling import adopt, reported
+from tests.support.ledger.wire import create, relate, set_, update
+from tests.support.reference.comparison import Both
+from twinledger.client.operations import trigger_rule
+from twinledger.twins.series.corrections import SampleChange
+
+STOP = "when telemetry.t > 100 then send stop within 5m raise hot"
+CUT_OUT = 'when telemetry.t > 100 then set desired.power = 0, state = "hot"'
+TRIGGER = trigger_rule("utility/a", "pump")
+SENT, RAISED = "COMMAND_SENT", "EVENT_RAISED"
+
+
+def under_3(*bodies):
+    """The independent implementation executes each block too."""
+    return ruled(*bodies, chain=Both(), protocol=3)
+
+
+def live(**series):
+    return samples(start_us=START_US, **series)
+
+
+def did(result):
+    """Each firing's events, followed by the code for what it left out."""
+    assert result.committed, result.outcome
+    assert not any(each.failed for each in result.firings)
+    return [
+        [*(str(it.kind) for it in each.events), *filter(None, [each.code])]
+        for each in result.firings
+    ]
+
+
+def test_history_raises_its_alarm_and_the_receipt_says_that_the_command_was_left_out():
+    result = under_3(STOP).submit(samples(t={0: 130, 5: 60}))
+    assert did(result) == [[RAISED, "DEADLINE_PASSED"]]
+    assert raised(result) == [("hot", 0, None)]
+    assert result.firings[0].has_left_out
+    assert result.firings[0].detail == "the time for the command stop has passed"
+
+
+def test_protocol_2_and_edition_1_keep_their_meaning():
+    assert did(ruled(STOP).submit(samples(t={0: 130, 5: 60}))) == [[SENT, RAISED]]
+    chain = under_3()
+    adopt(chain, f"edition 1 {STOP}")
+    assert did(chain.submit(samples(t={0: 130}))) == [[SENT, RAISED]]
+
+
+@pytest.mark.parametrize(("minute", "is_sent"), [(64.99, True), (65, False)])
+def test_within_counts_from_the_time_of_the_sample(minute, is_sent):
+    result = at(under_3(STOP), minute, live(t={60: 130, 61: 60}))
+    assert (SENT in did(result)[0]) == is_sent
+
+
+def test_a_backlog_that_is_still_hot_now_stops_the_machine():
+    result = at(under_3(STOP), 60, live(t={10: 130, 59: 131}))
+    assert did(result) == [[SENT, RAISED]]
+
+
+def test_the_first_timely_sample_of_the_run_sends_each_command_that_is_owed_once():
+    chain = under_3(f"{STOP} send call within 30m send log within 1d")
+    assert did(at(chain, 60, live(t={10: 130}))) == [[RAISED, SENT, "DEADLINE_PASSED"]]
+    assert did(at(chain, 60, live(t={20: 130}))) == []
+    assert did(at(chain, 60, live(t={40: 130}))) == [[SENT, "DEADLINE_PASSED"]]
+    assert did(at(chain, 60, live(t={59: 130}))) == [[SENT]]
+    assert did(at(chain, 61, live(t={61: 130}))) == []
+    assert chain.state.get(b"watch/pump/utility/a") is None
+
+
+def test_nothing_is_owed_once_the_run_has_ended():
+    chain = under_3(STOP)
+    at(chain, 60, live(t={10: 130}))
+    assert did(at(chain, 60, live(t={59: 60}))) == []
+    assert chain.state.get(b"watch/pump/utility/a") is None
+
+
+@pytest.mark.parametrize("batches", [[{30: 130, 35: 60}], [{35: 60}, {30: 130}]])
+def test_the_dead_time_of_an_old_firing_does_not_keep_a_hot_machine_running(batches):
+    then = "then send stop within 5m set desired.power = 0 raise hot"
+    chain = under_3(f"when telemetry.t > 100 at most once in 1h {then}")
+    assert [it for each in batches for it in did(at(chain, 60, live(t=each)))] == [
+        [RAISED, "DEADLINE_PASSED"]
+    ]
+    assert did(at(chain, 61, live(t={61: 130}))) == [[SENT, "TWIN_UPDATED"]]
+    assert did(at(chain, 64, live(t={62: 60, 63: 130}))) == []
+
+
+def test_a_late_trigger_makes_no_reading_old_and_a_timely_one_makes_none_new():
+    rule = "when telemetry.t > 100 for 10m then send stop within 1m"
+    chain = under_3(rule)
+    at(chain, 60, live(t={60: 130}))
+    assert did(at(chain, 90, TRIGGER)) == [[SENT]]
+    chain = under_3(rule)
+    at(chain, 60, samples(t={0: 130}))
+    assert did(at(chain, 70, TRIGGER)) == [["DEADLINE_PASSED"]]
+    assert did(at(chain, 71, live(t={71: 130}))) == [[SENT]]
+
+
+def test_a_value_that_is_derived_from_an_old_sample_is_old_too():
+    rules = "derive hot = telemetry.t > 100", "when hot then send stop within 5m"
+    assert did(under_3(*rules).submit(samples(t={0: 130})))[1] == ["DEADLINE_PASSED"]
+
+
+@pytest.mark.parametrize(
+    ("batches", "is_set"),
+    [
+        ([{10: 130, 15: 60}], False),
+        ([{59: 60}, {58: 130}], False),
+        ([{10: 130, 15: 131}], True),
+        ([{58: 130, 59: 60}], True),
+    ],
+    ids=["old", "late", "nothing newer says otherwise", "a live batch"],
+)
+def test_no_desired_value_is_set_over_newer_readings(batches, is_set):
+    chain = under_3(CUT_OUT)
+    results = [did(at(chain, 60, live(t=each))) for each in batches]
+    assert results[-1] == [["TWIN_UPDATED", *["VALUE_IS_LATE"] * (not is_set)]]
+    assert reported(chain, "pump") == {"state": "hot"}
+    assert reported(chain, "pump", "desired") == ({"power": 0} if is_set else {})
+
+
+def test_a_corrected_sample_commands_nothing():
+    chain = under_3(f"{CUT_OUT} send stop within 5m")
+    chain.submit(samples(t={0: 60, 1: 61}))
+    hour = [(PAST_US, 60), (PAST_US + MINUTE_US, 61)]
+    result = chain.submit(*correcting("pump", "t", hour, SampleChange(PAST_US, 60, 130, False)))
+    assert did(result) == [["TWIN_UPDATED", "DEADLINE_PASSED"]]
+    assert reported(chain, "pump", "desired") == {}
+
+
+def test_each_related_twin_gets_only_what_is_not_left_out():
+    stop = "when telemetry.t > 100 then send stop on each includes within 5m"
+    chain = under_3(f"{CUT_OUT} on each includes", stop)
+    chain.submit(create("part"), relate("pump", "includes", "part"))
+    result = chain.submit(samples(t={0: 130, 5: 60}))
+    assert did(result) == [["VALUE_IS_LATE"], ["DEADLINE_PASSED"], ["TWIN_UPDATED"]]
+    assert (reported(chain, "part"), reported(chain, "part", "desired")) == ({"state": "hot"}, {})
+
+
+def test_a_rule_with_terms_has_not_failed_by_leaving_something_out():
+    result = under_3(f"follows the twin {STOP}").submit(samples(t={0: 130}))
+    assert raised(result) == [("hot", 0, None)]
+
+
+def test_old_samples_neither_put_off_a_silence_nor_end_it():
+    chain = under_3("when silent(telemetry.t) for 1h then raise quiet")
+    at(chain, 60, live(t={60: 1}))
+    at(chain, 100, live(t={30: 1}))
+    assert raised(at(chain, 121, TRIGGER), START_US) == [("quiet", 120, None)]
+    assert raised(at(chain, 400, live(t={200: 1}))) == []
+    assert raised(at(chain, 401, update("pump", set_("x", 1)))) == []
+    assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
+    at(chain, 510, live(t={505: 1}))
+    assert raised(at(chain, 566, TRIGGER), START_US) == [("quiet", 565, None)]
