@@ -21,17 +21,20 @@ from twinledger.credentials.identity import Identity
 from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 
 if TYPE_CHECKING:
     from twinledger.client import series_reads
     from twinledger.client.correcting import corrector as corrector_module
+    from twinledger.client.correcting import periods
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
     from twinledger.client.reading import twin_rules
 else:
     corrector_module = deferred("twinledger.client.correcting.corrector")
+    periods = deferred("twinledger.client.correcting.periods")
     series_reads = deferred("twinledger.client.series_reads")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     batcher_module = deferred("twinledger.client.delivery.batcher")
@@ -135,6 +138,7 @@ class TwinSeries:
         time: Time,
         *,
         reason: str,
+        until: Time | None = None,
         old: Value = None,
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
@@ -143,12 +147,19 @@ class TwinSeries:
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> "corrector_module.Corrected":
-        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
+        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`.
+
+        With `until`, it withdraws all samples from `time` until before then. Call it again to
+        finish a period that an error has interrupted.
+        """
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
+        wanted = [corrector_module.Wanted.of(time, old, withdrawn=True)]
+        if until is not None:
+            if old is not None:
+                raise LedgerError(Code.BAD_REQUEST, "give either until or old")
+            wanted = await periods.withdrawals(corrector, microseconds(time), microseconds(until))
         with consenting(public, allow_commands):
-            return await corrector.run(
-                [corrector_module.Wanted.of(time, old, withdrawn=True)], dry_run=dry_run
-            )
+            return await corrector.run(wanted, dry_run=dry_run)
 
     async def correct_many(
         self,

@@ -559,3 +559,34 @@ def test_a_withdrawn_sample_comes_back_as_the_error_says(world: World, tmp_path:
     assert "Only that brings back a withdrawn sample" in refusal.stderr
     world.run(*line, "--on-conflict", "write")
     assert (NEW_YEAR, 20) in world.samples(pack)
+
+
+def test_only_the_readings_of_a_firing_are_blamed_for_it(world: World) -> None:
+    text = 'rule long for model "Crate" when telemetry.soh > 8 for 30m then raise warm'
+    world.ledger.rules.add(text, accept=True)
+    values = [5, 5, 5, 5, *[12] * 4, 5, 5]
+    crate = world.twin([(NEW_YEAR + QUARTER * n, it) for n, it in enumerate(values)], "Crate")
+
+    def is_blamed(number: int) -> bool:
+        time_us = NEW_YEAR + QUARTER * number
+        return bool(
+            world.ledger.twins.correct(crate, "soh", time_us, 6, reason="r", dry_run=True).firings
+        )
+
+    assert [is_blamed(it) for it in (0, 3, 9)] == [False] * 3
+    with pytest.warns(LedgerWarning, match="fired when the old value was recorded"):
+        assert [is_blamed(it) for it in (4, 6)] == [True] * 2
+
+
+def test_one_command_withdraws_a_period_across_hours(world: World) -> None:
+    samples = [(NEW_YEAR + QUARTER * n, it) for n, it in enumerate([1, 2, None, 4, 5.5, 6, 7])]
+    with pytest.warns(LedgerWarning, match="several samples"):
+        pack = world.twin([*samples, samples[3]])
+    line = "twin", "correct", pack, "soh", "2026-01-01T00:15Z", "--until", "2026-01-01T01:15Z"
+    assert "--until needs --withdraw" in world.run(*line, 3, "--reason", "r", code=2).stderr
+    assert world.run(*line, "--withdraw", "--reason", "r").stdout.count("Withdrew") == 5
+    assert sorted(world.samples(pack)) == [samples[0], *samples[5:]]
+    with refused(Code.SAMPLE_NOT_FOUND):
+        world.ledger.twins.withdraw(pack, "soh", samples[1][0], until=samples[5][0], reason="r")
+    world.ledger.twins.withdraw(pack, "soh", NEW_YEAR, until=NEW_YEAR + DAY_US, reason="r")
+    assert world.samples(pack) == []

@@ -31,7 +31,7 @@ from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
 from twinledger.client.internal.reading import possible_notices, without_notices
-from twinledger.client.internal.writing import SeriesCorrector, Wanted, writer_of
+from twinledger.client.internal.writing import SeriesCorrector, Wanted, withdrawals, writer_of
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
@@ -42,6 +42,7 @@ from twinledger.proofs.wording.phrases import plural
     example="""
 twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason "decimal slip"
 twinledger twin correct pack-42 soh 2026-01-01T00:00Z --withdraw --reason "sensor unplugged"
+twinledger twin correct pack-42 soh now-2d --until now-1d --withdraw --reason loose
 twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason slip --samples january.csv
 """,
     context_settings=NEGATIVE_VALUES,
@@ -51,6 +52,13 @@ twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason slip --samples
 @click.argument("time_us", metavar="TIME", callback=time_of)
 @value_argument("value")
 @click.option("--withdraw", is_flag=True, help="Let the sample no longer count.")
+@click.option(
+    "--until",
+    "until_us",
+    callback=time_of,
+    metavar="TIME",
+    help="With --withdraw: all samples from TIME until before this one.",
+)
 @click.option("--reason", required=True, metavar="TEXT", help="Why. It stays on the ledger.")
 @click.option("--old", metavar="VALUE", help="The wrong value, if the time has several.")
 @click.option("--text", is_flag=True, help="Take each value as a text, such as the code 0071.")
@@ -71,6 +79,7 @@ def correct(
     time_us: int,
     value: str | None,
     withdraw: bool,
+    until_us: int | None,
     reason: str,
     old: str | None,
     text: bool,
@@ -79,13 +88,15 @@ def correct(
     dry_run: bool,
     connection: Connection,
 ) -> None:
-    """Gives the sample of a TIME another VALUE, or withdraws it.
+    """Gives the sample of a TIME another VALUE, or withdraws it or a whole period.
 
     Totals then have the corrected figures, and count the correction. The old value stays on the
     ledger, with who corrected it, when and why. It needs protocol 2 and the right to correct.
     """
     if (value is None) != withdraw:
         raise click.UsageError("give either the right VALUE, such as 87, or --withdraw")
+    if until_us is not None and (old is not None or not withdraw):
+        raise click.UsageError("--until needs --withdraw, and takes no --old")
     if file is None and mapping.given():
         raise click.UsageError("the options for tables need --samples FILE")
     source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
@@ -98,9 +109,12 @@ def correct(
                 ledger, twin_id, series, replace(source, twin=twin_name(twin_id))
             )
             samples = Samples(map(Timestamp, copy.times_us), copy.values)
-        wanted = Wanted.of(Timestamp(time_us), wrong, new, withdrawn=withdraw)
+        wanted = [Wanted.of(Timestamp(time_us), wrong, new, withdrawn=withdraw)]
+        if until_us is not None:
+            corrector = _corrector(ledger, twin_id, series, reason, samples)
+            wanted = await withdrawals(corrector, time_us, until_us)
         return await correct_series(
-            ledger, twin_id, series, [wanted], reason, samples, dry_run=dry_run
+            ledger, twin_id, series, wanted, reason, samples, dry_run=dry_run
         )
 
     result = connection.run(send)
@@ -121,11 +135,17 @@ async def correct_series(
     dry_run: bool,
 ) -> Corrected:
     """Corrects samples, or asks for the approval of that. The names are in the ledger's form."""
-    writer = writer_of(ledger)
-    corrector = SeriesCorrector(writer.session, writer, writer.reads, twin_id, series, reason, copy)
+    corrector = _corrector(ledger, twin_id, series, reason, copy)
     if asking_terms():
         await ask(ledger, await corrector.for_approval(wanted))
     return await corrector.run(wanted, dry_run=dry_run)
+
+
+def _corrector(
+    ledger: Ledger, twin_id: str, series: str, reason: str, copy: Samples | None
+) -> SeriesCorrector:
+    writer = writer_of(ledger)
+    return SeriesCorrector(writer.session, writer, writer.reads, twin_id, series, reason, copy)
 
 
 def print_corrected(subject: str, result: Corrected) -> None:

@@ -3,20 +3,27 @@
 These reads serve only warnings, so they are one node's word.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.plans.twin_models import TwinModels
-from twinledger.client.reading import twin_requests
+from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
+from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import without_notices
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.receipt import EventKind, Firing
+from twinledger.ledger.receipt import Event, EventKind, Firing
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.models.describing import unit_at
+from twinledger.twins.records import Origin
+from twinledger.twins.rules.definitions import Definition, overlap
+from twinledger.twins.rules.expressions import BEFORE
+from twinledger.twins.rules.records import version_name
+from twinledger.twins.rules.well_formed import read_definition
 
 _TRANSACTIONS_MAX: Final = 200
 
@@ -38,6 +45,58 @@ async def firings_after(
                 read += 1
                 firings += (it for it in without_notices(status.receipt) if it.twin_id == twin_id)
     return [each for each in firings if not each.failed], read == len(wanted)
+
+
+async def resting_on(
+    firings: Sequence[Firing], hours: SeriesHours, read: Sequence[Hour]
+) -> list[Firing]:
+    """Returns the firings that may rest on a sample of `hours.times_us`. If in doubt, one does.
+
+    `read` are the hours of those samples.
+    """
+    unrelated, session = set[int](), hours.session
+    known = {it.totals.from_us: it.samples.times_us for it in read}
+    async with best_effort(session, None):
+        bound = await twin_rules.reported(session, hours.twin_id, None) if firings else ()
+        rules = {version_name(it.name, it.version): read_definition(it.definition) for it in bound}
+        for index, firing in enumerate(firings[:_TRANSACTIONS_MAX]):
+            rule = rules.get(firing.rule)
+            if rule and not await _may_rest_on(firing, rule, hours, known):
+                unrelated.add(index)
+    return [it for index, it in enumerate(firings) if index not in unrelated]
+
+
+async def _may_rest_on(
+    firing: Firing, rule: Definition, hours: SeriesHours, known: dict[int, list[int]]
+) -> bool:
+    paths = [it.removeprefix(BEFORE) for it in rule.watched_paths]
+    if not all(it.startswith("telemetry/") for it in paths):  # a property may be derived from it
+        return True
+    if not any(overlap(it, f"telemetry/{hours.series}") for it in paths):
+        return False
+    if rule.second is None or rule.second.silent or not firing.events:
+        return True
+    origin = await _origin(hours.session, firing.events[0])
+    if origin is None or origin.effective_time_us >= origin.block_time_us:  # a fast clock's sample
+        return True
+    start_us = origin.effective_time_us - rule.second.duration_us
+    earlier_us = [it for it in hours.times_us if it <= origin.effective_time_us]
+    if not earlier_us or (last_us := max(earlier_us)) >= start_us:
+        return bool(earlier_us)
+    if hour_of(start_us) not in known:
+        known[hour_of(start_us)] = (await hours.read(hour_of(start_us))).samples.times_us
+    later = {it for each in known.values() for it in each if last_us < it <= start_us}
+    return len(later) <= any(
+        it.startswith(BEFORE) for each in rule.expressions for it in each.paths
+    )
+
+
+async def _origin(session: Session, effect: Event) -> Origin | None:
+    request = twin_requests.history(effect.subject, effect.version - 1)
+    async with aclosing(PlainReads(session).history(request)) as updates:
+        async for update in updates:
+            return update.origin if update.kind else None
+    return None
 
 
 def firing_warnings(firings: Iterable[Firing]) -> list[str]:

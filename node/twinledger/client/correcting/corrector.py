@@ -10,7 +10,12 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.correcting.consequences import firing_warnings, firings_after, unit_warnings
+from twinledger.client.correcting.consequences import (
+    firing_warnings,
+    firings_after,
+    resting_on,
+    unit_warnings,
+)
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
 from twinledger.client.operations import Operation
@@ -64,8 +69,8 @@ class Corrected:
     Attributes:
         changes: The changes, each with the value that the sample had.
         receipts: The receipt of each transaction; none in a dry run.
-        firings: The rules that fired on the twin when the old values were recorded, as far as
-            nodes still have those blocks. Their work stays. It is not proven.
+        firings: The rules that fired on the old values when these were recorded, as far as nodes
+            still have those blocks. Their work stays. It is not proven.
         simulation: In a dry run, what the first correction would do; None if its hour needs
             several transactions, so that only the rights and the new values could be checked.
             Likewise for private samples.
@@ -233,6 +238,7 @@ class SeriesCorrector:
         warn(findings("CORRECTION_DOUBTFUL", doubts, **about))
         ids = [each and each[1] for each in sources]
         firings, are_all = await firings_after(self.session, self.twin_id, ids)
+        firings = await resting_on(firings, hours, [each.hour for each in recountings])
         warnings = firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
         result = replace(result, firings=tuple(firings))
         return result, recountings, findings("RULE_HAS_ACTED", warnings, **about)

@@ -10,6 +10,7 @@ from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing
 from twinledger.client.correcting.corrector import SeriesCorrector as SeriesCorrector
 from twinledger.client.correcting.corrector import Wanted as Wanted
+from twinledger.client.correcting.periods import withdrawals as withdrawals
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED as RECOUNT_NEEDED
 from twinledger.client.delivery.courier import Courier as Courier
 from twinledger.client.delivery.dividing import is_violation as is_violation
