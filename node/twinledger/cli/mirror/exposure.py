@@ -19,13 +19,10 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
 from twinledger.mirror.alarms.answers import Spell
-from twinledger.mirror.alarms.exposure import Exposure, TwinExposure
 from twinledger.mirror.reading.paging import PAGE_MAX
-from twinledger.proofs.wording.phrases import plural
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -57,12 +54,6 @@ def _full_name(mirror: MirrorReader, rule: str) -> str:
     return rule if "/" in rule else f"{member_of(mirror.identity)}/{rule}"
 
 
-def _minutes(span_us: int) -> str:
-    """A few seconds must not look like nothing."""
-    minutes = f"{span_us / MINUTE_US:,.1f}".removesuffix(".0")
-    return "<0.1" if span_us and minutes == "0" else minutes
-
-
 @exampled_command(
     example="""
 twinledger alarm time cold --from 2026-03-01T00:00Z --to 2026-04-01T00:00Z --devnet D
@@ -87,33 +78,15 @@ def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None
     if wants_json():
         print_json(answer)
         return
-    print_sentence(_total(answer))
+    print_sentence(answer.summary)
     if answer.items:
         rows = [
-            (it.twin_id, _minutes(it.held_us), it.episodes, _remarks(it)) for it in answer.items
+            (it.twin_id, sentences.minutes(it.held_us), it.episodes, it.remarks or None)
+            for it in answer.items
         ]
         print_table(("TWIN", "MINUTES", "EPISODES", "REMARKS"), rows)
     if answer.next:
         click.echo(f"There are more; add --after {answer.next}")
-
-
-def _total(answer: Exposure) -> str:
-    if answer.affected:
-        length = "at least " * (not answer.complete) + sentences.length(answer.held_us)
-        twins = f"{answer.affected:,} of {plural(answer.twins, 'twin')}"
-        return f"The condition of {answer.rule} held for {length}, on {twins}."
-    if answer.complete:
-        return f"The condition of {answer.rule} never held on {plural(answer.twins, 'twin')}."
-    return f"Whether the condition of {answer.rule} held is not known: not all was checked."
-
-
-def _remarks(it: TwinExposure) -> str | None:
-    remarks = [f"not fully checked, since {reason}" for reason in it.not_checked]
-    if it.unconfirmed_us:
-        remarks.append(f"and perhaps {_minutes(it.unconfirmed_us)} since its last reading")
-    if it.recorded_held_us is not None:
-        remarks.append(f"{_minutes(it.recorded_held_us)} without corrections")
-    return "; ".join(remarks) or None
 
 
 @exampled_command(example="twinledger alarm episodes cold box-5 --from now-7d --devnet D")
@@ -142,5 +115,9 @@ def episodes(rule: str, twin_id: str, connection: Connection, files: Files, **wa
 
 def _cells(it: Spell) -> tuple[object, ...]:
     period = time_text(it.start_us or None), time_text(it.end_us)
-    figures = (None, None) if it.not_checked else (_minutes(it.held_us), sentences.peak(it) or None)
+    figures = (
+        (None, None)
+        if it.not_checked
+        else (sentences.minutes(it.held_us), sentences.peak(it) or None)
+    )
     return *period, *figures, sentences.remarks(it) or None

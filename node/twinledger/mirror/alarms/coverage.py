@@ -25,6 +25,7 @@ WAIT_S: Final = 3.0
 """For how long a question about alarms waits for the newest readings to be checked."""
 POLL_S: Final = 0.05
 UNDER_WAY: Final = "The mirror has not yet checked all readings, so alarms may still change."
+NOT_CHECKED: Final = "Not fully checked"
 _NO_FOLDER: Final = (
     "Private series are not checked: that needs the mirror's folder and its primary database."
 )
@@ -80,7 +81,9 @@ def waits_for(view: View, height: int | None = None) -> int | None:
 async def wait(mirror: Mirror, identity: str) -> None:
     """Waits a moment until the blocks that a mirror has now show in its alarms."""
     until_s, height = time.monotonic() + WAIT_S, None
-    while not mirror.follower.progress.episodes_problem and time.monotonic() < until_s:
+    while time.monotonic() < until_s:
+        if (report := mirror.follower.progress.episodes) and report.problem:
+            return
         if (height := await mirror.ask(identity, waits_for, height)) is None:
             return
         await asyncio.sleep(POLL_S)
@@ -139,4 +142,4 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
         for reason in own - {PRUNED}:  # which has a warning of its own
             reasons.setdefault(reason, {})[twin_id] = None
     for reason, twin_ids in sorted(reasons.items()):
-        yield f"Not fully checked, since {reason}: {first_few([*twin_ids], _NAMED_MAX)}."
+        yield f"{NOT_CHECKED}, since {reason}: {first_few([*twin_ids], _NAMED_MAX)}."

@@ -10,9 +10,9 @@ from sqlalchemy import Connection
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
-from twinledger.mirror.alarms import access, coverage
+from twinledger.mirror.alarms import access, coverage, sentences
 from twinledger.mirror.alarms.answers import Spell
-from twinledger.mirror.alarms.coverage import Store, opened_stores
+from twinledger.mirror.alarms.coverage import NOT_CHECKED, Store, opened_stores
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
@@ -25,6 +25,7 @@ from twinledger.mirror.reading.answers import Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 
@@ -58,6 +59,18 @@ class TwinExposure:
     last_us: int | None
     not_checked: tuple[str, ...]
 
+    @property
+    def remarks(self) -> str:
+        """What limits its figures, in words."""
+        remarks = [f"not fully checked, since {reason}" for reason in self.not_checked]
+        if self.unconfirmed_us:
+            remarks.append(
+                f"perhaps {sentences.length(self.unconfirmed_us)} more, without readings"
+            )
+        if self.recorded_held_us is not None:
+            remarks.append(f"{sentences.minutes(self.recorded_held_us)} minutes before corrections")
+        return "; ".join(remarks)
+
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
@@ -79,6 +92,17 @@ class Exposure:
     next: str | None
     height: int
     warnings: tuple[str, ...]
+
+    @property
+    def summary(self) -> str:
+        """The answer in one sentence."""
+        subject, twins = f"condition of {self.rule}", plural(self.twins, "twin")
+        if self.affected:
+            length = "at least " * (not self.complete) + sentences.length(self.held_us)
+            return f"The {subject} held for {length}, on {self.affected:,} of {twins}."
+        if self.complete:
+            return f"No reading of {twins} met the {subject}."
+        return f"Whether the {subject} held is not known: not all was checked."
 
 
 @dataclass(slots=True)
@@ -131,7 +155,7 @@ def time_out_of_range(
     every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
     for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
         twin_ids = [it.twin_id for it in every if reason in it.not_checked]
-        warnings.append(f"Not fully checked, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
+        warnings.append(f"{NOT_CHECKED}, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
     first = max(paging.position[0], 0) if paging.position else 0
     page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
     return Exposure(

@@ -17,6 +17,12 @@ def length(span_us: int) -> str:
     return entries.duration(span_us)
 
 
+def minutes(span_us: int) -> str:
+    """Returns `12.5`. A few seconds do not look like nothing."""
+    text = f"{span_us / MINUTE_US:,.1f}".removesuffix(".0")
+    return "<0.1" if span_us and text == "0" else text
+
+
 def peak(spell: Spell) -> str:
     """Returns `12.5 °C`; nothing for an episode without a number."""
     return "" if spell.peak is None else f"{spell.peak:.15g} {units.symbol(spell.unit)}".rstrip()

@@ -14,6 +14,7 @@ from twinledger.portal.explorer.frame import Page
 from twinledger.portal.explorer.pages import (
     chain,
     compare,
+    episodes,
     graph,
     members,
     models,
@@ -55,6 +56,7 @@ PAGES: Final = (
     Page("/models/{model}", "Models", models.show_model),
     Page("/rules", "Rules", rules.show_rules),
     Page("/rules/{member}/{rule}", "Rules", rules.show_rule),
+    Page("/rules/{member}/{rule}/episodes", "Rules", episodes.show),
     Page("/alarms", "Alarms", alarms.show),
     Page("/approvals", "Approvals", approvals.show_approvals),
     Page("/approvals/{approval}", "Approvals", approvals.show_approval),

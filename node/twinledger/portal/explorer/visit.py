@@ -20,6 +20,7 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.alarms import coverage
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
@@ -179,6 +180,8 @@ class Visit:
 
     async def refresh(self) -> None:
         """Reloads all that follows the mirror, after the user's own change."""
+        with suppress(LedgerError):  # each region reports its own
+            await coverage.wait(self.mirror, self.identity)
         self._seen = self._progress()
         token = _is_refreshing.set(True)
         try:
@@ -192,7 +195,14 @@ class Visit:
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
         # Private samples expire at midnight, without a block.
         lake = self.mirror.follower.lake.head.version, self.mirror.now_us() // DAY_US
-        return progress.height, progress.history_height, progress.phase, node, lake
+        return (
+            progress.height,
+            progress.history_height,
+            progress.phase,
+            node,
+            lake,
+            progress.episodes,
+        )
 
     async def _tick(self) -> None:
         self._ages = [each for each in self._ages if not each[0].is_deleted]

@@ -8,6 +8,7 @@ from urllib.parse import quote
 from fastapi import Response
 
 from twinledger.client import operations
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.portal.api.responses import BYTES
@@ -218,8 +219,9 @@ async def offer_twin(write: Write, body: bodies.NewOwner) -> Response:
 async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
     """Closes the twin's alarms of one name."""
     closing = body.name, body.through_version, body.reason
-    seen_at_us = bodies.time_us_of("seen_at", body.seen_at)
-    return await _change(write, agreements.close_alarm(write.twin_id, *closing, seen_at_us))
+    seen_us = bodies.time_us_of("seen_at", body.seen_at)
+    seen_at = None if seen_us is None else Timestamp(seen_us)
+    return await _change(write, agreements.close_alarm(write.twin_id, *closing, seen_at))
 
 
 @write_route("POST /approvals/{number}/approve", bodies.Approving, {"hash": _HASH})

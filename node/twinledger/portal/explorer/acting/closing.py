@@ -4,6 +4,7 @@ from functools import partial
 from typing import Final
 
 from twinledger.client import operations
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import member_of
@@ -29,13 +30,15 @@ _PREVIEW: Final = """setTimeout(() => {
 })"""
 
 
-def button(visit: Visit, alarm: RaisedAlarm) -> Tag:
+def button(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> Tag:
     """Adds the button that opens `close_alarm_form`."""
     label = f"Close {alarm.name} of {alarm.twin_id}"
-    return elements.button("Close…", partial(close_alarm_form, visit, alarm), aria_label=label)
+    return elements.button(
+        "Close…", partial(close_alarm_form, visit, alarm, seen_us), aria_label=label
+    )
 
 
-async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
+async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> None:
     """Opens the form that closes an alarm and the earlier ones of its name, but no later one."""
     title = f"Close {alarm.name} of {alarm.twin_id}"
     dialog = Dialog(visit.overlay, title)
@@ -50,12 +53,17 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
         async def submit(fields: forms.Fields) -> None:
             await visit.ask(_owner_if_open, alarm)
             readers = sorted({own} if fields.get("readers") == "own" else {own, owner})
-            await _confirm(visit, alarm, forms.one_line(fields.get("reason", "")), photo, readers)
+            note = forms.one_line(fields.get("reason", ""))
+            await _confirm(visit, alarm, seen_us, note, photo, readers)
 
         elements.line(
             f"This closes the alarm of {words.moment(alarm.time_us)} and earlier ones like it.",
             "quiet",
         )
+        if alarm.holds:
+            elements.line(
+                "Its condition still holds. If that goes on, it opens again.", "attention"
+            )
         with forms.form(submit, "stack closing"):
             forms.reason_area("Note: what was done?")
             elements.note("Every member's admins can read the note, and it can never be erased.")
@@ -75,7 +83,7 @@ def _owner_if_open(view: View, alarm: RaisedAlarm) -> str:
 
 
 async def _confirm(
-    visit: Visit, alarm: RaisedAlarm, note: str, field: FileField, readers: list[str]
+    visit: Visit, alarm: RaisedAlarm, seen_us: int, note: str, field: FileField, readers: list[str]
 ) -> None:
     async def finish(_result: Result) -> None:
         field.release()
@@ -83,7 +91,8 @@ async def _confirm(
         await visit.refresh()
 
     closing = alarm.twin_id, alarm.name, alarm.version, note
-    action, details = agreements.close_alarm(*closing), None
+    seen_at = Timestamp(seen_us) if alarm.returned or not alarm.firings else None
+    action, details = agreements.close_alarm(*closing, seen_at), None
     if photo := await field.read():
         if photo.media_type not in PICTURES or not photo.content:
             detail = f"{photo.name} is no photo; choose a JPEG, PNG, WebP, AVIF or GIF"
@@ -94,7 +103,7 @@ async def _confirm(
             name=f"alarm-{alarm.version}.{photo.media_type.partition('/')[2]}",
             media_type=photo.media_type,
             readers=[f"member:{each}" for each in readers],
-            then=[operations.close_alarm(*closing)],
+            then=[operations.close_alarm(*closing, seen_at=seen_at)],
         )
         details = partial(preview, photo)
     title = f"Close {alarm.name} of {alarm.twin_id}?"

@@ -25,7 +25,7 @@ from twinledger.portal.explorer.acting import advice
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.charts import TimeChart
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.pages import firings, sentences
+from twinledger.portal.explorer.pages import episodes, firings, sentences
 from twinledger.portal.explorer.pages.chain import transaction_id_of
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.signing.actions import agreements
@@ -196,6 +196,10 @@ async def show_rule(visit: Visit) -> None:
         with wide:
             with elements.card("What it does"), elements.line(classes="stack close"):
                 text_and_sentences(version, explanation)
+                if version.kind == "when":
+                    with elements.line():
+                        address = episodes.address(name, visit.twin())
+                        elements.link("For how long did its condition hold?", address)
                 offer = elements.line(classes="region")
             region = Region(
                 "its firings",

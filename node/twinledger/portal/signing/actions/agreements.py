@@ -66,10 +66,13 @@ def accept_rule(version: str) -> Action:
 
 
 def close_alarm(
-    twin_id: str, name: str, through_version: int, reason: str = "", seen_at_us: int | None = None
+    twin_id: str,
+    name: str,
+    through_version: int,
+    reason: str = "",
+    seen_at: Timestamp | None = None,
 ) -> Action:
     """Closes a twin's alarms of one name, up to the one that has a version."""
-    seen_at = None if seen_at_us is None else Timestamp(seen_at_us)
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         names = escape_twin_id(twin_id), escape_path(name)

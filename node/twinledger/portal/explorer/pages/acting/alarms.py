@@ -1,27 +1,29 @@
 """The page of alarms, and the open ones on a twin's page."""
 
 from collections.abc import Awaitable, Mapping, Sequence
-from dataclasses import replace
-from typing import Final, NamedTuple
+from dataclasses import dataclass, field, replace
+from typing import Final
 
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path
-from twinledger.mirror.alarms import queries
+from twinledger.mirror.alarms import coverage, queries
+from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmClosing, AlarmFilter, AlarmGroup, RaisedAlarm
+from twinledger.mirror.episodes.alarm_rows import AlarmState
 from twinledger.mirror.reading import consortium, contents, details
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame, viewer_zone, words
 from twinledger.portal.explorer.acting import advice, closing
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.pages import corrected, sentences, twin_contents
+from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.principals import can_sign
 from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
-_VIEWS: Final = {"": "Open", "closed": "Closed"}
+_VIEWS: Final = {"": "Open", "closed": "Closed", "dismissed": "Dismissed"}
 _FIELDS: Final = {
     "twin": "Twin",
     "name": "Event",
@@ -31,7 +33,8 @@ _FIELDS: Final = {
 }
 
 
-class Listed(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Listed:
     """A page of alarms. It compares equal until they change.
 
     Attributes:
@@ -40,7 +43,9 @@ class Listed(NamedTuple):
         can_close: Whether the ledger's protocol has the operation.
         closable: The twins and names of the open ones that the reader has the right to close.
         files: The files that came with closings, by the twin and version of each alarm.
-        corrections: By the same keys, the sentence for an alarm whose reading was corrected.
+        corrections: By the same keys, the sentence for an event without an episode whose reading
+            was corrected.
+        seen_us: When it was read. A closing covers no alarm that arose later.
     """
 
     groups: Sequence[AlarmGroup]
@@ -51,6 +56,7 @@ class Listed(NamedTuple):
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
     corrections: Mapping[tuple[str, int], str]
+    seen_us: int = field(compare=False)
 
 
 def _listed(
@@ -63,22 +69,28 @@ def _listed(
     else:
         page = queries.groups(view, where, limit=limit, after=after)
         groups, cursor, warnings = page.items, page.next, page.warnings
-    return _described(view, groups)._replace(cursor=cursor, warnings=warnings)
+    return replace(_described(view, groups), cursor=cursor, warnings=warnings)
 
 
 def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
     alarms, can_close = [each.newest for each in groups], consortium.protocol_in_force(view) > 1
     retired = details.retired_among(view, [each.twin_id for each in alarms])
-    keys = {(each.twin_id, each.name) for each in alarms if not each.closing}
+    keys = {(each.twin_id, each.name) for each in alarms if each.state is AlarmState.OPEN}
     closable = frozenset(each for each in keys if queries.may_close(view, *each))
     files = {
         (each.twin_id, each.version): ContentDetail(record)
         for each in alarms
         if (record := closing.file_of(view, each))
     }
-    by_rules = [(each.twin_id, each.version) for each in alarms if each.rule]
+    by_rules = [
+        (each.twin_id, each.version)
+        for each in alarms
+        if each.rule and each.firings and not each.correction
+    ]
     corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
-    return Listed(groups, None, (), retired, can_close, closable, files, corrections)
+    return Listed(
+        groups, None, (), retired, can_close, closable, files, corrections, view.visibility.time_us
+    )
 
 
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
@@ -91,28 +103,28 @@ async def _with_files(visit: Visit, listing: Awaitable[Listed]) -> Listed:
     listed = await listing
     records = [each.record for each in listed.files.values()]
     opened = await contents.open_all(visit.mirror, visit.identity, records)
-    return listed._replace(files=dict(zip(listed.files, opened, strict=True)))
+    return replace(listed, files=dict(zip(listed.files, opened, strict=True)))
 
 
 async def show(visit: Visit) -> None:
-    """Fills the page. With `show=closed`, or both `twin` and `name`, it lists single alarms."""
+    """Fills the page. With `show`, or with both `twin` and `name`, it lists single alarms."""
     chosen, after, name = (visit.parameter(each) for each in ("show", "after", "name"))
     where = AlarmFilter.of(
         closed=chosen == "closed",
+        dismissed=chosen == "dismissed",
         twin_id=visit.twin(),
         name=name and escape_path(name),
         rule=visit.parameter("rule"),
         model=visit.parameter("model"),
         owner=visit.parameter("owner"),
     )
-    singly = where.closed or bool(where.twin_id and where.name)
-    frame.heading("Alarms", "Every event that a rule or a device raised, until somebody closes it.")
+    singly = bool(_shown(where) or (where.twin_id and where.name))
+    frame.heading("Alarms", "What rules and devices have reported, until somebody closes it.")
     with Tag("div", "chips kinds", role="group", aria_label="Which alarms"):
         for key, title in _VIEWS.items():
             link = elements.link(title, visit.address(show=key, after=None), "chip")
-            link.set(aria_current="page" if bool(key) == where.closed else None)
-    is_filtered = replace(where, closed=False) != queries.OPEN
-    with elements.details("Filter", open=is_filtered or None), elements.form("/alarms"):
+            link.set(aria_current="page" if key == _shown(where) else None)
+    with elements.details("Filter", open=_is_filtered(where) or None), elements.form("/alarms"):
         Tag("input", type="hidden", name="show", value=chosen)
         for parameter, label in _FIELDS.items():
             elements.field(label, parameter, visit.parameter(parameter))
@@ -122,18 +134,27 @@ async def show(visit: Visit) -> None:
         lambda: _with_files(visit, visit.ask(_listed, where, _PAGE, after or None, singly=singly)),
         lambda each: _list(visit, where, each),
     )
+    await coverage.wait(visit.mirror, visit.identity)
     await region.reload()
     if not after:
         visit.follow(region.keep_up)
 
 
+def _shown(where: AlarmFilter) -> str:
+    return "closed" if where.closed else "dismissed" if where.dismissed else ""
+
+
+def _is_filtered(where: AlarmFilter) -> bool:
+    return replace(where, closed=False, dismissed=False) != queries.OPEN
+
+
 def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
     elements.warnings(listed.warnings)
-    title = "Closed" if where.closed else "Open"
+    title = _VIEWS[_shown(where)]
     with elements.card(title, f"the newest first, times in {viewer_zone.name()}"):
         if not listed.groups:
             kind = title.lower()
-            matching = "" if replace(where, closed=False) == queries.OPEN else " meets this filter"
+            matching = " meets this filter" * _is_filtered(where)
             elements.empty(f"No {kind} alarm that you may read{matching}.")
         for each in listed.groups:
             entry(visit, each, listed, names_twin=True)
@@ -153,22 +174,37 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.text(_value_text(alarm))
             if alarm.explanation:
                 elements.line(alarm.explanation)
+            _episode(alarm)
             _source(group)
-            if correction := listed.corrections.get((alarm.twin_id, alarm.version)):
+            correction = listed.corrections.get((alarm.twin_id, alarm.version))
+            if correction := alarm_sentences.correction(alarm) or correction:
                 elements.line(correction, "note attention")
             if alarm.closing:
                 _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
-            elif not (listed.can_close and can_sign(visit.request)):
-                _how_to_close(visit, alarm, can_close=listed.can_close)
-            elif (alarm.twin_id, alarm.name) in listed.closable:
-                closing.button(visit, alarm).classes("below")
-            else:
-                elements.note("You have no right to close it.")
+            elif alarm.state is AlarmState.OPEN:
+                _means_to_close(visit, alarm, listed)
         if group.count > 1:
             rule = visit.parameter("rule") if names_twin else ""
             parameters = {"twin": alarm.twin_id, "name": alarm.name, "rule": rule}
             address = elements.address("/alarms", parameters)
             elements.link(f"{group.count:,} open", address, "badge attention fixed-size")
+
+
+def _episode(alarm: RaisedAlarm) -> None:
+    figures = alarm_sentences.figures(alarm, words.moment)
+    if (status := alarm_sentences.status(alarm)) or figures:
+        with elements.line(figures[:1].upper() + figures[1:] + " " * bool(figures)):
+            if status:
+                elements.text(f"({status})", "attention" if alarm.holds else "quiet")
+
+
+def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
+    if not (listed.can_close and can_sign(visit.request)):
+        _how_to_close(visit, alarm, listed)
+    elif (alarm.twin_id, alarm.name) in listed.closable:
+        closing.button(visit, alarm, listed.seen_us).classes("below")
+    else:
+        elements.note("You have no right to close it.")
 
 
 def _closing(visit: Visit, closed: AlarmClosing, file: ContentDetail | None) -> None:
@@ -190,8 +226,19 @@ def _source(group: AlarmGroup) -> None:
     alarm, origin = group.newest, group.newest.origin
     with elements.note():
         elements.authors("the newest by " if group.count > 1 else "by ", origin.authors, ", ")
-        elements.block_link(origin.height).classes("subtle")
-        if alarm.rule:
+        if alarm.firings or alarm.explanation:
+            elements.block_link(origin.height).classes("subtle")
+        else:
+            elements.text("from private readings" if alarm.is_private else "from the readings")
+        if alarm.rule and (alarm.episode or alarm.correction):
+            elements.text(", ")
+            elements.link("episodes", episodes.address(alarm.rule, alarm.twin_id))
+        if alarm.rule and not alarm.firings and alarm.explanation:
+            elements.text(", ")
+            elements.link(
+                "why?", elements.rule_address(alarm.rule, failed="true", twin=alarm.twin_id)
+            )
+        elif alarm.rule and alarm.firings:
             elements.text(", ")
             cause = origin.transaction_id.hex()
             elements.link(
@@ -199,16 +246,14 @@ def _source(group: AlarmGroup) -> None:
             )
 
 
-def _how_to_close(visit: Visit, alarm: RaisedAlarm, *, can_close: bool) -> None:
+def _how_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
     with elements.details("How to close it"):
-        if not can_close:
+        if not listed.can_close:
             elements.note("Alarms can be closed once the members have voted for protocol 2.")
             return
         elements.note(advice.why_no_buttons(visit))
-        command = Step.CLOSE_ALARM.command(
-            twin=alarm.twin_id, event=alarm.name, version=alarm.version
-        )
-        Tag("pre", text=command, tabindex=0)
+        step, values = alarm_sentences.closing_step(alarm, Timestamp(listed.seen_us))
+        Tag("pre", text=step.command(**values), tabindex=0)
         elements.note(
             "Run it with your own profile, and add --reason if you like. It closes this alarm and"
             " all earlier ones of this twin and name, but no later one."
@@ -218,11 +263,12 @@ def _how_to_close(visit: Visit, alarm: RaisedAlarm, *, can_close: bool) -> None:
 def of_twin(view: View, twin_id: str) -> Listed:
     """Returns a twin's newest groups of open alarms."""
     listed = _listed(view, AlarmFilter(twin_id=twin_id), _ON_A_TWIN, None, singly=False)
-    return listed._replace(cursor=listed.cursor and "more")
+    return replace(listed, cursor=listed.cursor and "more")
 
 
 def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
-    """Adds a twin's open alarms, if it has any."""
+    """Adds a twin's open alarms if it has any, and what was not checked."""
+    elements.warnings(it for it in listed.warnings if it.startswith(coverage.NOT_CHECKED))
     if not listed.groups:
         return
     with elements.card("Open alarms", "now, whatever time the slider shows"):

@@ -1,0 +1,94 @@
+"""The time out of range of a rule's twins in a period, and one twin's episodes."""
+
+from typing import Final
+
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.alarms import coverage, exposure
+from twinledger.mirror.alarms import sentences as alarm_sentences
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.exposure import Exposure
+from twinledger.mirror.reading.answers import Page
+from twinledger.portal.explorer import elements, frame, viewer_zone, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import sentences
+from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
+from twinledger.portal.explorer.visit import Region, Visit
+
+_PAGE: Final = 50
+
+
+def address(rule: str, twin_id: str = "") -> str:
+    """Returns the page's address for a rule or one of its versions."""
+    return elements.address(f"/rules/{rule.partition('@')[0]}/episodes", {"twin": twin_id})
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page. Parameters choose a `twin`, and a period `from` and `to`."""
+    rule, twin_id = "{member}/{rule}".format_map(visit.request.path_params), visit.twin() or None
+    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
+    after, period = visit.parameter("after") or None, {"from_us": from_us, "to_us": to_us}
+    frame.heading(
+        f"Time out of range of {twin_id}" if twin_id else "Time out of range",
+        f"When the condition of {rule} held, by the corrected readings.",
+        above=frame.section("Rules"),
+    )
+
+    async def load() -> tuple[Exposure, Page[Spell] | None]:
+        sums = exposure.time_out_of_range
+        if twin_id is None:
+            return await visit.ask(
+                sums, rule, twin_id=None, limit=_PAGE, after=after, **period
+            ), None
+        return (
+            await visit.ask(sums, rule, twin_id=twin_id, limit=1, after=None, **period),
+            await visit.ask(exposure.episodes, rule, twin_id, limit=_PAGE, after=after, **period),
+        )
+
+    region = Region("the episodes", load, lambda it: _draw(visit, *it))
+    is_chosen = from_us is not None or to_us is not None
+    path = visit.request.scope["path"]
+    with elements.details("Choose a period", open=is_chosen or None), elements.form(path):
+        Tag("input", type="hidden", name="twin", value=visit.parameter("twin"))
+        end_us = words.now_us() if to_us is None else to_us
+        PeriodFields("Show").fill(end_us - 7 * DAY_US if from_us is None else from_us, end_us)
+    await coverage.wait(visit.mirror, visit.identity)
+    await region.reload()
+    if twin_id and not after:
+        visit.follow(region.keep_up)
+
+
+def _draw(visit: Visit, total: Exposure, spells: Page[Spell] | None) -> None:
+    elements.line(total.summary, "name")
+    elements.warnings(total.warnings)
+    if spells is None:
+        _twins(visit, total)
+    elif spells.items:
+        _spells(spells)
+    sentences.more(visit, (spells or total).next, "More", "First page")
+
+
+def _twins(visit: Visit, total: Exposure) -> None:
+    if not total.items:
+        return
+    headings = ("Twin", "Minutes", "Episodes", "Remarks")
+    with elements.card(), elements.table(headings, numeric=(1, 2)) as cell:
+        for it in total.items:
+            with cell():
+                elements.link(it.twin_id, visit.address(twin=it.twin_id, after=None), "name")
+            for text in (alarm_sentences.minutes(it.held_us), f"{it.episodes:,}", it.remarks):
+                with cell():
+                    elements.text(text)
+
+
+def _spells(spells: Page[Spell]) -> None:
+    headings = ("Start", "End", "Minutes", "Peak", "Remarks")
+    with (
+        elements.card("Episodes", f"the newest first, times in {viewer_zone.name()}"),
+        elements.table(headings, numeric=(2, 3)) as cell,
+    ):
+        for it in spells.items:
+            texts = [words.moment(each) if each else "" for each in (it.start_us, it.end_us)]
+            texts += ["" if it.not_checked else alarm_sentences.minutes(it.held_us)]
+            for text in (*texts, alarm_sentences.peak(it), alarm_sentences.remarks(it)):
+                with cell():
+                    elements.text(text)

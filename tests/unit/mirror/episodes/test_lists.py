@@ -1,0 +1,172 @@
+"""What readers get of episodes and their alarms, by their rights."""
+
+import pytest
+
+from tests.support.execution.chain import MAKER, UTILITY, key_proof, signer
+from tests.support.execution.ruling import MODEL
+from tests.support.mirror.episodes import at
+from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.roles import Role
+from twinledger.mirror.alarms import changes, exposure, queries, sentences
+from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
+from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
+from twinledger.twins.access_rules import Permission
+
+GUEST = "maker/guest"
+RULE = "utility/rule"
+
+
+def spell(start, minutes, value=12.0):
+    return [(start + it, value) for it in range(minutes)] + [(start + minutes, 4.0)]
+
+
+def ask(box, query, *args, identity=UTILITY.identity, settles=True, **kwargs):
+    if settles:
+        box.settle()
+    with box.view(identity) as view:
+        return query(view, *args, **kwargs)
+
+
+def listed(box, **where):
+    return ask(box, queries.page, AlarmFilter.of(**where)).items
+
+
+def let_guest_read(box, *paths):
+    key = signer(GUEST).key.public_key
+    box.run(
+        op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST)), by=[MAKER]
+    )
+    rules = (op.rule(f"identity:{GUEST}", [Permission.READ], path=it) for it in paths)
+    box.run(*(op.put_rule("box", it) for it in rules))
+
+
+def test_a_missed_alarm_is_listed_with_its_figures_until_it_is_closed(box):
+    box.adopt()
+    box.send([(it, None if it % 8 == 7 else value) for it, value in spell(0, 60)])
+    (alarm,) = listed(box)
+    assert (alarm.firings, alarm.rule, alarm.is_private) == (0, f"{RULE}@1", box.is_private)
+    assert alarm.summary.startswith("box: warm from ")
+    assert alarm.summary.endswith(" UTC, 1 hour, peak 12 (over).")
+    assert ask(box, queries.open_count) == (1, False)
+    assert ask(box, queries.closable, 5) == ([("box", "warm")], False)
+    box.run(op.close_alarm("box", "warm", alarm.version, "door shut"))
+    (closed,) = listed(box, closed=True)
+    assert (closed.alarm_id, closed.closing.reason) == (alarm.alarm_id, "door shut")
+    assert (listed(box), ask(box, queries.is_open, alarm)) == ((), False)
+
+
+def test_a_firing_is_listed_once_before_and_after_it_is_compared_with_the_readings(public):
+    public.adopt()
+    public.send(spell(0, 20))
+    first = ask(public, queries.groups, settles=False)
+    assert ([it.newest.verdict for it in first.items], first.warnings) == (
+        ["not_checked"],
+        (UNDER_WAY,),
+    )
+    assert ask(public, waits_for, settles=False) == public.height
+    assert ask(public, waits_for) is None
+    public.send(spell(40, 20))
+    (group,) = ask(public, queries.groups, settles=False).items
+    assert (group.count, group.newest.alarm_id) == (2, None)
+    assert [(it.verdict, it.value) for it in listed(public)] == [("agreed", 12.0)] * 2
+
+
+def test_a_firing_that_the_readings_refute_is_dismissed(public):
+    public.adopt()
+    public.send([(it, 4.0) for it in range(60) if it not in (10, 40)])
+    public.send([(10, 9.0), (40, 9.0)])
+    (alarm,) = listed(public, dismissed=True)
+    assert sentences.status(alarm) == "not borne out by the readings"
+    assert (listed(public), listed(public, closed=True)) == ((), ())
+
+
+def test_a_corrected_alarm_names_who_corrected_and_both_figures(box):
+    box.adopt()
+    box.send([(0, 9.0), (4, 99.0), (9, 10.0), (12, 9.0), (15, 4.0)])
+    box.change(4, 99.0, 9.5)
+    (alarm,) = listed(box)
+    text = sentences.correction(alarm)
+    assert text.startswith("Corrected by utility/admin, giving the reason")
+    assert text.endswith("Before: 15 minutes, peak 99. After: 15 minutes, peak 10.")
+
+
+@pytest.mark.slow
+def test_pages_and_groups_merge_events_with_public_and_private_alarms(private):
+    private.adopt()
+    private.run(op.create_twin("open", model=MODEL), op.create_twin("other", model="Other"))
+    for number in range(3):
+        private.send(spell(100 * number, 12) + spell(100 * number + 30, 12))
+        private.record("open", "heat", [(at(it), x) for it, x in spell(100 * number, 12)])
+        private.run(*(op.raise_event(it, "warm") for it in ("box", "open", "other")))
+
+    def pages(query, where, limit):
+        items, after = [], None
+        while after or not items:
+            page = ask(private, query, where, limit=limit, after=after, settles=not after)
+            items, after = [*items, *page.items], page.next
+        return items
+
+    every = pages(queries.page, queries.OPEN, 200)
+    assert (len(every), pages(queries.page, queries.OPEN, 1)) == (18, every)
+    groups = pages(queries.groups, queries.OPEN, 1)
+    assert [(it.newest.twin_id, it.count) for it in groups] == [
+        ("other", 3),
+        ("open", 6),
+        ("box", 9),
+    ]
+    assert len(pages(queries.page, AlarmFilter.of(model="Other"), 2)) == 3
+    assert len(pages(queries.page, AlarmFilter.of(rule=RULE, owner="utility"), 2)) == 9
+
+
+def test_who_may_read_only_the_event_gets_no_figure(public):
+    public.adopt()
+    let_guest_read(public, "event")
+    public.send([(it, None if it == 7 else value) for it, value in spell(0, 15, 12.25)])
+    (alarm,) = ask(public, queries.page, identity=GUEST).items
+    assert (alarm.episode, alarm.holds, "12.25" in str(alarm)) == (None, None, False)
+    answer = ask(public, exposure.time_out_of_range, RULE, identity=GUEST)
+    assert (answer.held_us, answer.complete) == (0, False)
+    assert "is not known" in answer.summary
+
+
+def test_who_is_no_reader_gets_the_same_warning_with_and_without_a_private_alarm(private):
+    private.adopt()
+    let_guest_read(private, "")
+    private.send([(0, 4.0)])
+
+    def answers():
+        page = ask(private, queries.page, identity=GUEST)
+        count = ask(private, queries.open_count, identity=GUEST)
+        news, _ = ask(private, changes.since, 0, 10, is_private=True, identity=GUEST)
+        return page.items, page.warnings, count, news
+
+    quiet = answers()
+    private.send(spell(1, 20, 12.25))
+    warning = "Not fully checked, since the readings are private: box."
+    assert answers() == quiet == ((), (warning,), (0, False), [])
+    assert ask(private, queries.page).warnings == ()
+    (change,), sequence = ask(private, changes.since, 0, 10, is_private=True)
+    assert sequence == ask(private, changes.newest_sequence, is_private=True)
+    bare = str(without_private_values(change.alarm))
+    assert ("12.25" in str(change.alarm), "12.25" in bare, str(at(11)) in bare) == (
+        True,
+        False,
+        False,
+    )
+
+
+def test_time_out_of_range_counts_the_parts_of_short_spells_within_a_period(box):
+    box.adopt()
+    box.send(spell(0, 5) + spell(20, 6) + spell(40, 8))
+    box.change(22, 12.0, 3.0)
+    answer = ask(box, exposure.time_out_of_range, RULE, from_us=at(2), to_us=at(43))
+    (twin,) = answer.items
+    assert (twin.held_us, twin.recorded_held_us) == (11 * MINUTE_US, 12 * MINUTE_US)
+    assert answer.summary == f"The condition of {RULE} held for 11 minutes, on 1 of 1 twin."
+    spells = ask(box, exposure.episodes, RULE, "box", from_us=at(21)).items
+    assert [(it.start_us, it.end_us) for it in spells] == [
+        *((at(40), at(48)), (at(23), at(26)), (at(20), at(22)))
+    ]
+    empty = ask(box, exposure.time_out_of_range, RULE, from_us=at(100), to_us=at(200))
+    assert (empty.complete, empty.items[0].not_checked) == (False, ("the period has no readings",))
