@@ -588,5 +588,5 @@ def test_one_command_withdraws_a_period_across_hours(world: World) -> None:
     assert sorted(world.samples(pack)) == [samples[0], *samples[5:]]
     with refused(Code.SAMPLE_NOT_FOUND):
         world.ledger.twins.withdraw(pack, "soh", samples[1][0], until=samples[5][0], reason="r")
-    world.ledger.twins.withdraw(pack, "soh", NEW_YEAR, until=NEW_YEAR + DAY_US, reason="r")
-    assert world.samples(pack) == []
+    world.ledger.twins.withdraw(pack, "soh", NEW_YEAR, until=samples[6][0], reason="r")
+    assert world.samples(pack) == samples[6:]
