@@ -36,6 +36,7 @@ GUIDES = [
     DOCS / name
     for name in (
         "aas.md",
+        "alarms.md",
         "approvals.md",
         "cli.md",
         "clients.md",
