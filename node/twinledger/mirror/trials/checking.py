@@ -109,9 +109,10 @@ def _series(view: View, definition: RuleDefinition) -> list[str]:
 def _unseen(view: View, definition: RuleDefinition) -> Iterator[RuleProblem]:
     """Yields a warning for each input that one of those twins keeps private."""
     private = {key: it for it, key in bindings.keys_by_twin(view, _first_twins(view, definition))}
-    for key in keys_holding(read_definition(definition).watched_paths) if private else ():
+    rule = read_definition(definition)
+    for key in keys_holding(rule.watched_paths) if private and not rule.only_raises else ():
         if key in private:
-            text = f"{key} is private on {private[key]}, and rules cannot see private samples"
+            text = f"{key} is private on {private[key]}: a rule can only raise alarms from it"
             yield RuleProblem(1, 1, text)
 
 

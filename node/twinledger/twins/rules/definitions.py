@@ -258,6 +258,13 @@ class Definition:
         """Whether an action creates a twin."""
         return any(action.kind is ActionKind.CREATE for action in self.actions)
 
+    @property
+    def only_raises(self) -> bool:
+        """Whether it is a `when` that only raises alarms, which mirrors judge by the readings."""
+        return self.kind is RuleKind.WHEN and all(
+            action.kind is ActionKind.RAISE for action in self.actions
+        )
+
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds beside the scope."""
         fields: dict[str, CanonicalValue] = {

@@ -145,7 +145,9 @@ def _outcome(explained: Listed) -> None:
         for each in firing.effects[:_EFFECTS_MAX]:
             _effect(each, explained)
         _rest(len(firing.effects) - _EFFECTS_MAX)
-        if firing.fans_out:
+        if firing.code:
+            elements.line(f"left out an action: {firing.detail or firing.code}", "attention")
+        elif firing.fans_out:
             elements.line("began to act on each related twin; this twin's page has the progress")
         elif not firing.effects:
             elements.line("nothing that you may read", "quiet")

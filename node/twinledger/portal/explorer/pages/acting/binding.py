@@ -60,7 +60,7 @@ def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFirin
         elements.note("; ".join(stated))
     if bound.private:
         series = listing([*map(words.key, bound.private)])
-        elements.line(f"It cannot see the private readings of {series}.", "note attention")
+        elements.line(f"Only its alarms see the private readings of {series}.", "note attention")
     if bound.pending:
         _pending(visit, bound.pending)
     if bound.fan_out:
@@ -91,6 +91,6 @@ def _progress(twin_id: str, version: str, progress: FanOutProgress) -> None:
             with elements.note():
                 elements.twin_link(each.twin_id)
                 elements.text(f" {each.code or ''}")
-        with elements.note("The rule does not try them again. No proof covers the codes. "):
+        with elements.note("It does not try them again by itself. No proof covers the codes. "):
             address = elements.rule_address(version, twin=twin_id, failed="true")
             elements.link("All that you may see", address)
