@@ -119,7 +119,7 @@ async def run(
         mirror = await _open_mirror(stack, source, folder, database_url, copies_when_behind)
         triggers = Triggers(mirror.database, mirror.follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
-        webhooks = Dispatcher(mirror, folder, webhooks_file)
+        webhooks = Dispatcher(mirror, folder, webhooks_file, url)
         public = PublicServer(mirror, folder, database_url)
         outputs = partial(_report_outputs, webhooks, access, public)
         parts = [

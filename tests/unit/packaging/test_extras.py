@@ -41,6 +41,7 @@ def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None
         *(imported_by(it) - (of_lake if "iceberg" in it.parts else set()) for it in files)
     )
     libraries -= sys.stdlib_module_names
+    libraries.remove("apprise")  # only for messages to people
     libraries.remove("duckdb")  # only for private series, and not in mirror-core
     assert libraries - OF_BASE_AND_CLIENT - {"click"} == {name.replace("-", "_") for name in MIRROR}
 

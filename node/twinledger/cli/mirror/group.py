@@ -42,7 +42,7 @@ COMMANDS: Final = {
         f"{_HERE}.tokens", "token", "mirror", "Say which applications may read and write."
     ),
     "webhook": LazyCommand(
-        f"{_HERE}.webhooks", "webhook", "mirror", "List and send again what webhooks set aside."
+        f"{_HERE}.webhooks", "webhook", "mirror", "Test webhooks, and resend what they set aside."
     ),
 }
 

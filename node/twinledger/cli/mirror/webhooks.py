@@ -1,7 +1,9 @@
-"""`twinledger mirror webhook`: the events that webhooks have set aside, and stopped webhooks."""
+"""`twinledger mirror webhook`: tests, events that are set aside, and stopped webhooks."""
 
+import asyncio
 import functools
 from collections.abc import Callable, Sequence
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,22 +16,30 @@ from twinledger.cli.mirror.options import (
     with_variables,
 )
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
+from twinledger.files import platform
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.following.status_file import read_running
-from twinledger.portal.webhooks import cursors, orders
+from twinledger.portal.web.settings import DEFAULT_ADDRESS
+from twinledger.portal.webhooks import cursors, notes, orders
 from twinledger.portal.webhooks.cursors import CURSORS_FOLDER, SetAside, StoredCursor
+from twinledger.portal.webhooks.events import message_of
+from twinledger.portal.webhooks.failures import Failure
+from twinledger.portal.webhooks.notes import Note
 from twinledger.portal.webhooks.orders import Action, Order
+from twinledger.portal.webhooks.receiver import Receiver
+from twinledger.portal.webhooks.settings import WEBHOOKS_FILE, Form, Hook, read_hooks
 
 _COLUMNS: Final = ("webhook", "number", "blocks", "events", "type", "twin", "reason")
 
 
 @click.group(cls=ExampledGroup, example="twinledger mirror webhook list")
 def webhook() -> None:
-    """Lists the events that webhooks could not deliver, and sends them again.
+    """Tests webhooks, lists the events that they could not deliver, and sends those again.
 
     A running mirror follows these commands within seconds, and a stopped one when it starts.
     """
@@ -101,6 +111,43 @@ def resume(name: str, folder: Path) -> None:
         orders.give(folder / CURSORS_FOLDER, name, Order(Action.RESUME))
         text = f"The mirror resumes {name} {_when(folder, name)}."
     print_answer({"webhook": name, "resumed": is_stopped}, text)
+
+
+@webhook.command("test", example="twinledger mirror webhook test on-call")
+@click.argument("name")
+@with_variables
+@click.option(
+    "--webhooks",
+    "file",
+    type=FILE,
+    help="The file of webhooks. [default: webhooks.toml in the mirror's folder]",
+)
+@_folder_options
+def send_test(name: str, file: Path | None, folder: Path) -> None:
+    """Sends a test to the webhook NAME now, from this process. No mirror needs to run."""
+    hooks = read_hooks(file or folder / WEBHOOKS_FILE)
+    if name not in hooks:
+        detail = f"there is no webhook {excerpt(name)}, only {', '.join(hooks) or 'none'}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    hook, running = hooks[name], read_running(folder)
+    if failure := asyncio.run(_try(hook, running.url if running else f"http://{DEFAULT_ADDRESS}")):
+        message = f"The test of {name} has failed: {hook.host} {failure.reason}."
+        remedy = "Correct the webhook's settings or its receiver, and test again."
+        raise LedgerError(Code.CONFIG_INVALID, message=message, next_step=remedy)
+    print_answer({"webhook": name, "host": hook.host}, f"{hook.host} has accepted the test.")
+
+
+async def _try(hook: Hook, url: str) -> Failure | None:
+    name = hook.entry.name
+    if hook.entry.form is Form.MESSAGE:
+        sentence = f"This is a test of the webhook {name}, and no alarm."
+        return (await notes.send(hook, Note.of("Test from twinledger", sentence, f"{url}/alarms")))[
+            0
+        ]
+    now_us = platform.now_us()
+    message = message_of(f"{name} test {now_us}", "webhook.test", now_us, 0, {"webhook": name})
+    async with aclosing(Receiver(hook)) as receiver:
+        return await receiver.post(message)
 
 
 def _give(folder: Path, name: str, action: Action, numbers: Sequence[int], deed: str) -> None:

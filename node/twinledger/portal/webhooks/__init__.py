@@ -7,6 +7,9 @@ Read in this order: `settings` (the operator's file), `spans` (positions, and wh
 `events` (what follows a position), `transfers` (what a seller still learns),
 `lost_rights` (what an identity can no longer read),
 `cursors` (the stored position, and what is set aside), `orders` (the operator's commands),
-`book` (each change of a cursor), `receiver` (one request), `delivery` (one webhook),
-`dispatcher` (all).
+`alarm_states` and `plain_alarms` (alarms as people see them), `book` (each change of a cursor),
+`runner` (one webhook), `dispatcher` (all).
+
+JSON: `receiver` (one request) and `delivery`. Messages to people: `services` (apprise), `notes`
+(one message) and `messenger`. Both have `failures`.
 """

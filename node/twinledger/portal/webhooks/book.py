@@ -2,6 +2,7 @@
 
 import hashlib
 import logging
+import secrets
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -10,11 +11,12 @@ from twinledger.files.user_files import errors_naming
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks import cursors, orders
+from twinledger.portal.webhooks.alarm_states import StateEvent
 from twinledger.portal.webhooks.cursors import SetAside, StoredCursor
 from twinledger.portal.webhooks.events import Delivery
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook
-from twinledger.portal.webhooks.spans import Debt, Early, Position, Selection, Span
+from twinledger.portal.webhooks.spans import Debt, Early, Mark, Position, Selection, Span
 
 _logger = logging.getLogger("twinledger.mirror.webhooks.book")
 
@@ -31,8 +33,9 @@ class Book:
         """Loads the cursor, or makes one. Raises CONFIG_INVALID."""
         entry = hook.entry
         self._name, self._path = entry.name, folder / f"{entry.name}.json"
-        self._address = hashlib.sha256(entry.url.encode()).hexdigest()
+        self._address = hashlib.sha256(hook.url.encode()).hexdigest()
         self._selection = Selection.of(hook)
+        self._has_states = hook.has_states
         self._saved: tuple[object, ...] = ()
         self._saved_early: tuple[Early, ...] = ()
         self._has_unsaved_entry = False
@@ -49,7 +52,8 @@ class Book:
             raise LedgerError(Code.CONFIG_INVALID, detail)
         cursor = new if stored is None or stored.chain_id != new.chain_id else stored
         gone = cursor.gone if cursor.gone == self._address else None
-        cursor = replace(cursor, after=after, gone=gone)
+        marks = cursor.marks if self._has_states and not moves else ()
+        cursor = replace(cursor, after=after, gone=gone, marks=marks)
         if after is None or not moves:
             return cursor
         if cursor.position is not None:
@@ -73,6 +77,12 @@ class Book:
     def change(self, number: int | None, **fields: Any) -> None:
         """Changes fields of that `Span`."""
         self.cursor = self.cursor.with_span(number, replace(self.span(number), **fields))
+
+    def move_marks(self, marks: tuple[Mark, ...]) -> None:
+        """Notes how far it has come in the alarms."""
+        self.cursor = replace(
+            self.cursor, marks=marks, salt=self.cursor.salt or secrets.token_hex(16)
+        )
 
     def note_offer(self, later: Delivery) -> None:
         """Notes that the receiver may get an event before its turn."""
@@ -115,6 +125,16 @@ class Book:
                 "webhook %s sets aside entry %d, of block %d: %s",
                 *(self._name, number, delivery.position.height, reason),
             )
+
+    def set_aside_state(self, event: StateEvent, reason: str, height: int) -> bool:
+        """Lists the change of an alarm. Returns False if the list is full."""
+        if len(self.cursor.set_aside) >= cursors.ENTRIES_MAX:
+            return False
+        number, span = self.cursor.entries_made + 1, Span(Position(height), Position(height))
+        entry = SetAside(number, span, reason, event.type, event.twin, alarm_id=event.alarm_id)
+        self.cursor, self._has_unsaved_entry = self.cursor.with_entry(entry), True
+        _logger.warning("webhook %s sets aside entry %d: %s", self._name, number, reason)
+        return True
 
     def keep(self, numbers: set[int], reason: str) -> None:
         """Leaves entries on the list that could not be sent again."""

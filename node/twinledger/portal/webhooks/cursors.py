@@ -13,7 +13,7 @@ from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks.orders import Action, Order
-from twinledger.portal.webhooks.spans import Early, Gap, Position, Selection, Span, Split
+from twinledger.portal.webhooks.spans import Early, Gap, Mark, Position, Selection, Span, Split
 
 CURSORS_FOLDER: Final = "webhooks"
 """The folder of these files, in the mirror's folder."""
@@ -35,6 +35,7 @@ class SetAside:
         reason: Like `type` and `twin`, that of its first event.
         count: Its events. The unreadable ones of a transaction count as one.
         is_due: Whether the operator has asked to send it again.
+        alarm_id: The alarm whose change it is, as it was sent. Its span then only names a block.
     """
 
     number: int
@@ -44,6 +45,7 @@ class SetAside:
     twin: str | None = None
     count: int = 1
     is_due: bool = False
+    alarm_id: str | None = None
 
     @property
     def through(self) -> Position:
@@ -82,6 +84,8 @@ class StoredCursor:
         early: As in `Span`.
         entries_made: The number of the newest entry.
         gone: The hash of the address that has answered 410.
+        marks: Those of the public and the private alarms; none unless it gets their states.
+        salt: It masks the ids of private alarms.
     """
 
     chain_id: str
@@ -95,6 +99,8 @@ class StoredCursor:
     set_aside: tuple[SetAside, ...] = ()
     entries_made: int = 0
     gone: str | None = None
+    marks: tuple[Mark, ...] = ()
+    salt: str = ""
     format: int = FORMAT
 
     def entry(self, number: int | None) -> SetAside | None:
@@ -177,9 +183,8 @@ def load(path: Path) -> StoredCursor | None:
 def save(path: Path, cursor: StoredCursor) -> None:
     """Replaces the file durably, or raises CONFIG_INVALID."""
     # Release 1.1.0 reads format 1, and would overlook what only format 2 says.
-    cursor = replace(
-        cursor, format=FORMAT if cursor.set_aside or cursor.gone or cursor.early else 1
-    )
+    has_more = cursor.set_aside or cursor.gone or cursor.early or cursor.marks
+    cursor = replace(cursor, format=FORMAT if has_more else 1)
     with errors_naming(path):
         path.parent.mkdir(mode=0o700, exist_ok=True)
         durable.replace(path, _ADAPTER.dump_json(cursor), sole_writer=True, private=True)

@@ -13,40 +13,25 @@ again at its place, under another id, so that no receiver ends on a stale value.
 offer and each entry is stored before the next request leaves.
 """
 
-import asyncio
-import logging
-import random
-import time
-from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Executor
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from http import HTTPStatus
-from pathlib import Path
-from typing import Final, NoReturn, TypeVar
+from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.following.progress import Progress, WebhookReport
-from twinledger.mirror.reading import chain
-from twinledger.mirror.reading.view import View
-from twinledger.portal import access_log
-from twinledger.portal.webhooks.book import Book
+from twinledger.ledger.errors import LedgerError
+from twinledger.portal.webhooks import alarm_states
 from twinledger.portal.webhooks.cursors import SetAside
 from twinledger.portal.webhooks.events import KINDS, Batch, Delivery, Message, batch_of
+from twinledger.portal.webhooks.failures import Failure
 from twinledger.portal.webhooks.lost_rights import Loss
-from twinledger.portal.webhooks.receiver import Failure, Receiver
+from twinledger.portal.webhooks.receiver import Receiver
+from twinledger.portal.webhooks.runner import ADVICE, SAVE_S, Runner, Surroundings
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.portal.webhooks.spans import Position, Span
 
-Answer = TypeVar("Answer")
-
-BACKOFF_S_MIN: Final = 1.0
-BACKOFF_S_MAX: Final = 300.0
-RETRY_AFTER_S_MAX: Final = 3_600.0
 BATCH_AGE_S_MAX: Final = 2.0
 BATCH_EVENTS_MAX: Final = 512
-SAVE_S: Final = 2.0
 REFUSALS_MIN: Final = 3
 """An event is refused so often before later ones are offered."""
 OFFER_S_MAX: Final = 2.0
@@ -55,35 +40,6 @@ _OFFERS_IN_TURN: Final = 4
 """After so many offers, every second one leaps ahead, so that no backlog holds up an alarm."""
 _IMPATIENT_S: Final = 60.0
 """For so long after an event was set aside, one refusal is enough."""
-_OWN_FAULT_S: Final = 2.0
-"""The pause after a failure of the mirror itself, whose retries trouble no receiver."""
-_POLL_S: Final = 0.1
-_SKIP: Final = "To go on after another height, set `after` to it."
-_ADVICE: Final = {
-    Code.CURSOR_CUT_OFF: f"Delivered events may be void. {_SKIP}",
-    Code.PRUNED: f"Events are missing. {_SKIP}",
-}
-
-_logger = logging.getLogger("twinledger.mirror.webhooks.delivery")
-
-
-@dataclass(frozen=True, slots=True)
-class Surroundings:
-    """The mirror as its webhooks use it.
-
-    Attributes:
-        folder: The folder of their cursors.
-        readers: Their own threads for queries.
-    """
-
-    database: Database
-    chain_id: bytes
-    progress: Callable[[], Progress]
-    now_us: Callable[[], int]
-    folder: Path
-    readers: Executor
-    clock_s: Callable[[], float] = time.monotonic
-    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 
 
 @dataclass(slots=True)
@@ -112,97 +68,60 @@ class _Doubt:
     accepted: Delivery | None = None
 
 
-def backoff_s(failures: int, retry_after_s: float) -> float:
-    """Returns the pause after so many failures in a row."""
-    longest_s: float = min(BACKOFF_S_MAX, BACKOFF_S_MIN * 2 ** min(failures - 1, 16))
-    jittered_s = random.uniform(longest_s / 2, longest_s)  # noqa: S311 - it is no secret
-    return max(jittered_s, min(retry_after_s, RETRY_AFTER_S_MAX))
-
-
-class Courier:
-    """One running webhook. Only `report` may be used by another thread."""
+class Courier(Runner):
+    """A webhook that posts JSON."""
 
     def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int) -> None:
-        """Without `after` and a stored cursor, it begins with the blocks after `added_at_us`."""
-        self.hook, self._mirror, self._added_at_us = hook, mirror, added_at_us
-        self._name = hook.entry.name
-        self._loaded: Book | None = None
+        super().__init__(hook, mirror, added_at_us)
         self._receiver: Receiver | None = None
         self._doubt = _Doubt()
-        self._saved_s, self._impatient_until_s = -SAVE_S, 0.0
+        self._impatient_until_s = 0.0
         self._limit = BATCH_EVENTS_MAX
         """About as many events as its receiver takes before a batch is dropped."""
-        self._problem: str | None = None
-        self._posted = self._delivered = self._failures = self._failures_in_a_row = 0
-        self._logged = (0, 0)
-        """The posts and the deliveries that the log of access has."""
-        self._posted_height = 0
         self._first_height = 0
         """The mirror's height at the first read. No earlier run has sent anything beyond it."""
-
-    @property
-    def report(self) -> WebhookReport:
-        """Its state now."""
-        book, newest = self._loaded, self._mirror.progress().height
-        if book is None:
-            return WebhookReport(self._name, problem=self._problem)
-        cursor, problem = book.cursor, self._problem or book.problem
-        height = cursor.position.whole_height if cursor.position else None
-        lag = None if height is None or newest is None else max(0, newest - height)
-        return WebhookReport(
-            *(self._name, height, lag, self._delivered, self._failures, problem),
-            set_aside=sum(each.count for each in cursor.set_aside),
-            stopped=cursor.gone is not None,
-        )
-
-    @property
-    def _book(self) -> Book:
-        """It is loaded on demand, so that a damaged file stops only this webhook."""
-        if self._loaded is None:
-            mirror = self._mirror
-            self._loaded = Book(mirror.folder, self.hook, mirror.chain_id, self._added_at_us)
-        return self._loaded
-
-    async def run(self) -> NoReturn:
-        """Delivers until it is cancelled."""
-        _logger.info("webhook %s posts to %s", self._name, self.hook.entry.host)
-        try:
-            while True:
-                await self._pause(await self.step())
-        finally:
-            await self.aclose()
+        self._state_refusals = 0
 
     async def aclose(self) -> None:
         """Stores the position, and closes the connection."""
-        self._save()
+        await super().aclose()
         if self._receiver is not None:
             await self._receiver.aclose()
 
-    async def step(self) -> float | None:
-        """Delivers a batch. Returns the seconds to wait, or None to wait for the next block."""
-        try:
-            return await self._deliver()
-        except LedgerError as error:
-            self._doubt = _Doubt()  # a recovery may have cut off what was offered
-            self._note_problem(f"{error.summary} {_ADVICE.get(error.code, '')}".strip())
-            return _OWN_FAULT_S
-        except Exception as error:  # noqa: BLE001 - it is logged, and stops only this webhook
-            self._note_problem("it failed unexpectedly; see the mirror's log", error)
-            return BACKOFF_S_MAX
-
     async def _deliver(self) -> float | None:
-        book = self._book
-        if book.cursor.position is None:
-            if not self._mirror.progress().caught_up:  # it may lack the block to begin at
-                return _POLL_S
-            book.begin_after(await self._ask(partial(_height_at, time_us=book.cursor.added_at_us)))
-        book.follow_orders()
-        is_resending = await self._resend()
-        pause_s = SAVE_S if book.cursor.gone else await self._send()
-        if book.cursor.gone:
-            self._note_problem("410 Gone has stopped it until it gets another url, or is resumed")
-            return SAVE_S
-        return 0 if is_resending else pause_s
+        try:
+            has_more = await self._resend()
+            if self.hook.has_states and not self._book.cursor.gone:
+                if pause_s := await self._send_states():
+                    return pause_s
+                has_more = has_more or pause_s is not None
+            pause_s = SAVE_S if self._book.cursor.gone else await self._send()
+        except LedgerError:
+            self._doubt = _Doubt()  # a recovery may have cut off what was offered
+            raise
+        return 0 if has_more else pause_s
+
+    async def _send_states(self) -> float | None:
+        """Delivers the next changes of alarms, and returns as `step` does.
+
+        One that is refused is set aside without offers: sent again, it has the newest state.
+        """
+        book, caught_up = self._book, self._mirror.progress().caught_up
+        query = partial(alarm_states.events_after, hook=self.hook, cursor=book.cursor)
+        changes, events = await self._ask(partial(query, caught_up=caught_up), has_lake=True)
+        read_s = self._mirror.clock_s()
+        for change, event in zip(changes.items, events, strict=True):
+            if failure := await self._post_message(event.message, changes.height):
+                self._state_refusals += failure.is_refusal
+                is_stuck = failure.is_refusal and self._state_refusals >= REFUSALS_MIN
+                if not (is_stuck and book.set_aside_state(event, failure.reason, changes.height)):
+                    return self._note_failure(failure)
+            self._state_refusals = 0
+            book.move_marks(change.marks)
+            if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
+                return 0
+        book.move_marks(changes.marks)
+        return None if changes.complete else 0
 
     async def _send(self) -> float | None:
         """Delivers the next batch of the chain."""
@@ -360,10 +279,12 @@ class Courier:
 
     async def _resend_batch(self, entry: SetAside) -> Failure | None:
         book, number = self._book, entry.number
+        if entry.alarm_id is not None:
+            return await self._resend_state(entry)
         try:
             batch = await self._read(entry.span)
         except LedgerError as error:
-            if error.code not in _ADVICE:
+            if error.code not in ADVICE:
                 raise
             book.keep({number}, error.code)
             return None
@@ -381,6 +302,18 @@ class Courier:
             book.change(number, position=batch.end)
         return None
 
+    async def _resend_state(self, entry: SetAside) -> Failure | None:
+        book = self._book
+        query = partial(alarm_states.event_again, hook=self.hook, cursor=book.cursor, entry=entry)
+        event = await self._ask(query, has_lake=True)
+        if isinstance(event, Loss):
+            book.keep({entry.number}, event)
+        elif failure := await self._post_message(event.message, entry.through.height):
+            return failure
+        else:
+            book.change(entry.number, position=entry.through)
+        return None
+
     async def _read(self, span: Span, limit: int | None = None, hook: Hook | None = None) -> Batch:
         caught_up, limit = self._mirror.progress().lag == 0, limit or BATCH_EVENTS_MAX
         query = partial(
@@ -396,81 +329,16 @@ class Courier:
                 return
 
     async def _post(self, delivery: Delivery, message: Message) -> Failure | None:
-        receiver = self._receiver = self._receiver or Receiver(self.hook)
-        self._posted, self._posted_height = self._posted + 1, delivery.position.height
-        self._book.save_order()
-        failure = await receiver.post(message)
-        if failure is None:
-            self._delivered += 1
-            return None
-        self._failures += 1
-        if failure.status == HTTPStatus.GONE:
-            self._book.stop()
-        elif (delivery.loss or message is delivery.stand_in) and not failure.retry_after_s:
+        failure = await self._post_message(message, delivery.position.height)
+        is_new_type = delivery.loss or message is delivery.stand_in
+        if failure and is_new_type and not (failure.retry_after_s or self._book.cursor.gone):
             # A receiver may fail in any way on a type that it has never seen.
             return replace(failure, is_refusal=True)
         return failure
 
-    async def _pause(self, seconds: float | None) -> None:
-        self._save_if_due()
-        if seconds is not None:
-            if seconds > SAVE_S:
-                self._save()
-            while seconds > SAVE_S:
-                await self._mirror.sleep(SAVE_S)
-                seconds -= SAVE_S
-                if self._loaded is not None and self._loaded.follow_orders():
-                    return
-            await self._mirror.sleep(seconds)
-            return
-        # It also looks without a new block, to notice a recovery or a revocation.
-        for _ in range(round(SAVE_S / _POLL_S)):
-            await self._mirror.sleep(_POLL_S)
-            if self._mirror.progress().height != self.report.height:
-                return
-
-    async def _ask(self, query: Callable[[View], Answer]) -> Answer:
-        def answer() -> Answer:
-            with self._mirror.database.reading() as connection:
-                return query(View.open(connection, self.hook.entry.identity, self._mirror.now_us()))
-
-        return await asyncio.get_running_loop().run_in_executor(self._mirror.readers, answer)
-
-    def _note_success(self) -> None:
-        if self._problem:
-            _logger.info("webhook %s works again", self._name)
-        self._problem, self._failures_in_a_row = None, 0
-
-    def _note_failure(self, failure: Failure) -> float:
-        self._failures_in_a_row += 1
-        self._note_problem(f"{self.hook.entry.host} {failure.reason}")
-        return backoff_s(self._failures_in_a_row, failure.retry_after_s)
-
-    def _note_problem(self, problem: str, cause: Exception | None = None) -> None:
-        # Some errors name the newest height, and must not be logged again at every block.
-        if problem.partition(":")[0] != (self._problem or "").partition(":")[0]:
-            _logger.warning("webhook %s waits: %s", self._name, problem, exc_info=cause)
-        self._problem = problem
-
-    def _log_posts(self) -> None:
-        """Logs the posts since the last time. A receiver may have read those it refused."""
-        posted, delivered = self._posted - self._logged[0], self._delivered - self._logged[1]
-        self._logged, entry = (self._posted, self._delivered), self.hook.entry
-        if posted:
-            who = {"webhook": self._name, "identity": entry.identity, "address": entry.host}
-            counts = {"events": delivered, "unaccepted": posted - delivered or None}
-            access_log.record("notified", **who, **counts, height=self._posted_height)
-
-    def _save_if_due(self) -> None:
-        if self._mirror.clock_s() - self._saved_s >= SAVE_S:
-            self._save()
-
-    def _save(self) -> None:
-        self._saved_s = self._mirror.clock_s()
-        self._log_posts()
-        if self._loaded is not None:
-            self._loaded.save()
-
-
-def _height_at(view: View, time_us: int) -> int:
-    return 0 if time_us < chain.block(view, 0).time_us else chain.height_at(view, time_us)
+    async def _post_message(self, message: Message, height: int) -> Failure | None:
+        receiver = self._receiver = self._receiver or Receiver(self.hook)
+        self._book.save_order()
+        failure = await receiver.post(message)
+        self._count(failure, height)
+        return failure

@@ -16,8 +16,10 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.following.progress import WebhookReport
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.webhooks.cursors import CURSORS_FOLDER
-from twinledger.portal.webhooks.delivery import Courier, Surroundings
-from twinledger.portal.webhooks.settings import WEBHOOKS_FILE, WEBHOOKS_MAX, Hook, read_hooks
+from twinledger.portal.webhooks.delivery import Courier
+from twinledger.portal.webhooks.messenger import Messenger
+from twinledger.portal.webhooks.runner import Runner, Surroundings
+from twinledger.portal.webhooks.settings import WEBHOOKS_FILE, WEBHOOKS_MAX, Form, Hook, read_hooks
 
 _WATCH_S: Final = 0.5
 _READERS: Final = 2
@@ -32,16 +34,23 @@ class Dispatcher:
         problem: Why the changed file is not used; None if it is.
     """
 
-    def __init__(self, mirror: Mirror, folder: Path, file: Path | None) -> None:
-        """Reads `file`, or the one in the mirror's folder if it exists. Raises CONFIG_INVALID."""
+    def __init__(self, mirror: Mirror, folder: Path, file: Path | None, url: str) -> None:
+        """Reads `file`, or the one in the mirror's folder if it exists. Links lead to `url`.
+
+        Raises:
+            LedgerError: CONFIG_INVALID or MISSING_EXTRA.
+        """
         self._file, self._is_optional = file or folder / WEBHOOKS_FILE, file is None
         self._last_read: dict[str, Hook] | str = self._read()
         self._started_us = mirror.now_us()
         self._mirror = Surroundings(
             *(mirror.database, mirror.follower.chain_id, lambda: mirror.follower.progress),
             *(mirror.now_us, folder / CURSORS_FOLDER, ThreadPoolExecutor(_READERS, "webhook")),
+            url=url,
+            member=mirror.member,
+            lake=mirror.follower.lake,
         )
-        self._running: dict[str, tuple[Courier, asyncio.Task[None]]] = {}
+        self._running: dict[str, tuple[Runner, asyncio.Task[None]]] = {}
         self.problem: str | None = None
 
     @property
@@ -109,7 +118,8 @@ class Dispatcher:
                 _logger.info("webhook %s has stopped", name)
         for name, hook in hooks.items():
             if name not in self._running:
-                courier = Courier(hook, self._mirror, self._added_at_us())
+                runner = Messenger if hook.entry.form is Form.MESSAGE else Courier
+                courier = runner(hook, self._mirror, self._added_at_us())
                 self._running[name] = courier, asyncio.create_task(courier.run())
 
     def _added_at_us(self) -> int:

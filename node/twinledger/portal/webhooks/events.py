@@ -31,7 +31,7 @@ from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.webhooks import lost_rights, private_samples, transfers
+from twinledger.portal.webhooks import lost_rights, plain_alarms, private_samples, transfers
 from twinledger.portal.webhooks.lost_rights import Entitled, Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.portal.webhooks.spans import WHOLE_TRANSACTION, Debt, Gap, Position, Span, Split
@@ -161,6 +161,8 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
     Raises:
         LedgerError: CURSOR_CUT_OFF, PRUNED or HEIGHT_NOT_REACHED.
     """
+    if span.through is None and _is_only_plain(hook):
+        span = replace(span, through=plain_alarms.decided_through(view, span.position))
     position, through = span.position, span.through or Position(view.height)
     for each in (position, through):
         if each.block is not None:
@@ -201,7 +203,7 @@ def _as_it_was(hook: Hook, debt: Debt | None) -> Hook:
 def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event], Cursor]:
     """Returns the events of the next transactions, and the last of those."""
     cursor, wanted = span.position.cursor, hook.entry.events
-    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * (Kind.ALARMS in wanted)
+    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * _has_alarms(hook)
     last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1)) or view.height
     height = min(view.height, last, span.through.height if span.through else last)
     horizon = lost_rights.horizon(replace(view, height=height), cursor, kinds)
@@ -260,13 +262,13 @@ def _of_updates(
             for each in _in_pieces(Position(height, index, 0), own, span):
                 is_whole = Cursor(height, index) not in incomplete
                 yield each if is_whole else replace(each, variant=f"{each.variant} incomplete")
-        for update in own if Kind.ALARMS in hook.entry.events else ():
+        for update in own if _has_alarms(hook) else ():
             position = Position(height, index, update.operation_index + 1)
             alarm = partial(_Event, position, subject=_subject(update), twins=[update.twin_id])
             if update.kind == "raise_event":
-                yield alarm("alarm.raised", partial(_raised, update))
+                yield alarm("alarm.raised", partial(_raised, hook, update))
             elif update.kind == "close_alarm":
-                yield alarm("alarm.closed", partial(_closed, update))
+                yield alarm("alarm.closed", partial(_closed, hook, update))
 
 
 def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iterator[_Event]:
@@ -314,12 +316,26 @@ def _updates(updates: list[TwinUpdate], _view: View) -> Any:
     return {"cursor": updates[0].cursor, "updates": updates}
 
 
-def _raised(update: TwinUpdate, view: View) -> Any:
+def _has_alarms(hook: Hook) -> bool:
+    return Kind.ALARMS in hook.entry.events or hook.has_states
+
+
+def _is_only_plain(hook: Hook) -> bool:
+    """Returns whether it gets only those alarms from the chain that have no state."""
+    return hook.has_states and Kind.ALARMS not in hook.entry.events
+
+
+def _raised(hook: Hook, update: TwinUpdate, view: View) -> Any:
+    if _is_only_plain(hook) and not plain_alarms.is_plain(view, update.twin_id, update.version):
+        return None
     return alarms.get(view, update.twin_id, update.version)
 
 
-def _closed(update: TwinUpdate, _view: View) -> Any:
+def _closed(hook: Hook, update: TwinUpdate, view: View) -> Any:
     closing = update.operation.close_alarm
+    key = update.twin_id, closing.name, update.version
+    if _is_only_plain(hook) and not plain_alarms.closes_any(view, *key):
+        return None
     return {
         "twin": update.twin_id,
         "name": closing.name,
@@ -426,12 +442,7 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
     name = (
         f"{hook.entry.name} {position.block} {position.index} {position.part} {position.operation}"
     )
-    content = {
-        "type": event.type,
-        "timestamp": f"{EPOCH + timedelta(microseconds=block.time_us):%Y-%m-%dT%H:%M:%S.%fZ}",
-        "height": position.height,
-        "data": data,
-    }
+    content = _content(event.type, block.time_us, position.height, data)
     subject = {"type": event.type} | event.subject
     too_large = _encoded(content | {"type": "too_large", "data": subject})
     if len(body := _encoded(content)) > EVENT_BYTES_MAX:
@@ -449,7 +460,7 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
 def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
     """Returns whether the present settings select all of an event."""
     kind = KINDS.get(_kind(event.type))
-    if kind is not None and kind not in hook.entry.events:
+    if not (_has_alarms(hook) if kind is Kind.ALARMS else kind in (None, *hook.entry.events)):
         return False
     if kind is Kind.APPROVALS:
         return hook.is_for(data.twins)
@@ -460,6 +471,16 @@ def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
 
 def _kind(event_type: str) -> str:
     return event_type.partition(".")[0]
+
+
+def message_of(name: str, event_type: str, time_us: int, height: int, data: Any) -> Message:
+    """Returns an event that has no position in the chain. Its id depends only on `name`."""
+    return _message(name, _encoded(_content(event_type, time_us, height, data)))
+
+
+def _content(event_type: str, time_us: int, height: int, data: Any) -> dict[str, Any]:
+    timestamp = f"{EPOCH + timedelta(microseconds=time_us):%Y-%m-%dT%H:%M:%S.%fZ}"
+    return {"type": event_type, "timestamp": timestamp, "height": height, "data": data}
 
 
 def _message(name: str, body: bytes) -> Message:

@@ -1,15 +1,13 @@
 """Signs one event and posts it.
 
 It uses httpx's transport without its client, which would log each address, keep cookies, and take
-proxies from the environment. No failure quotes the receiver, which could echo a secret.
+proxies from the environment.
 """
 
 import asyncio
-import os
 import ssl
 from base64 import b64encode
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
@@ -19,6 +17,7 @@ import httpx2
 from standardwebhooks.webhooks import Webhook
 
 from twinledger.portal.webhooks.events import Message
+from twinledger.portal.webhooks.failures import Failure, cause_of
 from twinledger.portal.webhooks.settings import Hook
 
 DEADLINE_S = 15.0
@@ -28,26 +27,11 @@ _REFUSALS: Final = frozenset({400, 409, 413, 422})
 """The statuses that may be about one event. All others are about the receiver."""
 
 
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """Why an event was not delivered.
-
-    Attributes:
-        retry_after_s: How long its receiver asks to be left alone.
-        is_refusal: Whether the event itself may be the cause.
-    """
-
-    reason: str
-    retry_after_s: float = 0.0
-    status: int | None = None
-    is_refusal: bool = False
-
-
 class Receiver:
     """The connection to one webhook's receiver, which is kept open between events."""
 
     def __init__(self, hook: Hook) -> None:
-        entry, url = hook.entry, httpx2.URL(hook.entry.url)
+        entry, url = hook.entry, httpx2.URL(hook.url)
         self._url = url.copy_with(username=None, password=None, userinfo=b"")
         self._signers = [Webhook(each) for each in hook.secrets]
         self._headers = {"content-type": "application/json", "user-agent": "twinledger-mirror"}
@@ -82,7 +66,7 @@ class Receiver:
         except TimeoutError:
             return Failure(f"did not answer within {DEADLINE_S:g} s")
         except (httpx2.TransportError, OSError) as error:
-            return Failure(f"cannot be reached: {_cause(error)}")
+            return Failure(f"cannot be reached: {cause_of(error)}")
         await _discard_body(response, deadline)
         if response.is_success:
             return None
@@ -112,18 +96,3 @@ def retry_after_s(header: str, now: datetime) -> float:
     with suppress(ValueError, TypeError, OverflowError):
         return max(0.0, (parsedate_to_datetime(header) - now).total_seconds())
     return 0.0
-
-
-def _cause(error: BaseException) -> str:
-    """Returns the operating system's or TLS's own words for a failure, or else its kind."""
-    cause: BaseException | None = error
-    while cause is not None:
-        if isinstance(cause, ssl.SSLCertVerificationError):
-            return f"its certificate is refused ({cause.verify_message}); see ca_file"
-        if isinstance(cause, ssl.SSLError):
-            return f"TLS failed ({cause.reason})"
-        if isinstance(cause, OSError) and cause.errno:
-            return os.strerror(cause.errno) if cause.errno > 0 else "its name is not resolved"
-        first = cause.exceptions[0] if isinstance(cause, ExceptionGroup) else None
-        cause = first or cause.__cause__ or cause.__context__
-    return type(error).__name__

@@ -14,8 +14,9 @@ from typing import Annotated, Final, Self
 from urllib.parse import urlsplit
 
 import httpx2
-from pydantic import AfterValidator, Field, model_validator
+from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
 
+from twinledger.files.extras import needing_extra
 from twinledger.files.settings import Section, read_settings
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file
@@ -43,6 +44,14 @@ class Kind(StrEnum):
     ALARMS = "alarms"
     APPROVALS = "approvals"
     PROPOSALS = "proposals"
+    ALARM_STATES = "alarm_states"
+
+
+class Form(StrEnum):
+    """What a webhook sends: events to a program, or sentences to people."""
+
+    JSON = "json"
+    MESSAGE = "message"
 
 
 def _name(text: str) -> str:
@@ -60,6 +69,8 @@ def _url(text: str) -> str:
         is_whole = parts.scheme in ("http", "https") and parts.port != 0 and httpx2.URL(text).host
         if is_plain and is_whole and not is_misread:
             return text
+    if re.match("(mailtos?|slack|workflows?)://", text):
+        raise ValueError('an address of people needs form = "message"')
     raise ValueError("write it like https://erp.example/path, special characters percent-encoded")
 
 
@@ -77,7 +88,8 @@ class Entry(Section):
     """One `[[webhook]]`. docs/webhooks.md describes its keys."""
 
     name: Annotated[str, AfterValidator(_name)]
-    url: _Url = Field(repr=False)
+    form: Form = Form.JSON
+    url: str | None = Field(default=None, repr=False)
     identity: str
     events: tuple[Kind, ...]
     secret_file: _SecretSource | None = None
@@ -88,32 +100,49 @@ class Entry(Section):
     ca_file: str | None = Field(default=None, pattern="^[^\0]+$")
     proxy: _Url | None = Field(default=None, repr=False)
     allow_plain_http: bool = False
+    private_values: bool = Field(default=False, strict=True)
+
+    @field_validator("url")
+    @classmethod
+    def _check_url(cls, url: str, info: ValidationInfo) -> str:
+        return _url(url) if info.data.get("form") is Form.JSON else url
 
     @model_validator(mode="after")
     def _check(self) -> Self:
+        if self.form is Form.MESSAGE:
+            self._check_message()
+        else:
+            self._check_json()
+        if self.twins == ():
+            raise ValueError("twins is empty; leave it out to get every twin")
+        return self
+
+    def _check_message(self) -> None:
+        if [self.url, self.secret_file, self.secret_variable].count(None) != 2:  # noqa: PLR2004
+            raise ValueError("give its address in just one of url, secret_file and secret_variable")
+        if not self.events or not {*self.events} <= {Kind.ALARMS, Kind.ALARM_STATES}:
+            raise ValueError('a message tells only of alarms; write events = ["alarms"]')
+
+    def _check_json(self) -> None:
+        if self.url is None:
+            raise ValueError("it needs a url")
         if (self.secret_file is None) == (self.secret_variable is None):
             raise ValueError(f"it needs either secret_file or secret_variable; {_HOW_TO_MAKE}")
         if not self.events:
             raise ValueError(f"events needs some of {', '.join(Kind)}")
-        if self.twins == ():
-            raise ValueError("twins is empty; leave it out to get every twin")
+        if self.private_values and Kind.ALARM_STATES not in self.events:
+            raise ValueError("private_values needs alarm_states in events")
         hosts = (urlsplit(each).hostname or "" for each in (self.url, self.proxy) if each)
         is_local = all(map(is_loopback_name, hosts))
         if not (self.is_encrypted or is_local or self.allow_plain_http):
             raise ValueError("others could read http; use https, or set allow_plain_http = true")
         if self.ca_file and not self.is_encrypted:
             raise ValueError("ca_file needs a url with https")
-        return self
 
     @property
     def is_encrypted(self) -> bool:
-        """Whether the receiver is reached with TLS."""
-        return urlsplit(self.url).scheme == "https"
-
-    @property
-    def host(self) -> str:
-        """The receiver's host and port: the only part of its address that may be logged."""
-        return urlsplit(self.url).netloc.rpartition("@")[2]
+        """Whether its `url` has https."""
+        return urlsplit(self.url or "").scheme == "https"
 
 
 class _File(Section):
@@ -132,6 +161,8 @@ class Hook:
     """An entry with the content of the files that it names, so a change of those makes it unequal.
 
     Attributes:
+        url: The receiver's address, wherever the entry has it.
+        host: The receiver's host and port: the only part of its address that may be logged.
         twin_ids: Its twins in the ledger's form.
         prefix: Its prefix in the ledger's form.
         secrets: Each signs every request. There are two while one replaces the other.
@@ -139,10 +170,17 @@ class Hook:
     """
 
     entry: Entry
+    url: str = field(repr=False)
+    host: str
     twin_ids: tuple[str, ...]
     prefix: str
     secrets: tuple[bytes, ...] = field(repr=False)
     authority: str | None = field(repr=False)
+
+    @property
+    def has_states(self) -> bool:
+        """Whether it gets alarms as people see them."""
+        return Kind.ALARM_STATES in self.entry.events
 
     def is_for(self, twin_ids: Sequence[str]) -> bool:
         """Returns whether its filter lets an event about these twins pass."""
@@ -152,7 +190,7 @@ class Hook:
 
 
 def read_hooks(path: Path) -> dict[str, Hook]:
-    """Returns a file's webhooks by name, or raises CONFIG_INVALID."""
+    """Returns a file's webhooks by name. Raises CONFIG_INVALID or MISSING_EXTRA."""
     hooks = {}
     for entry in read_settings(path, _File, text=settings_text(path)).webhook:
         try:
@@ -160,13 +198,34 @@ def read_hooks(path: Path) -> dict[str, Hook]:
             twin_ids = tuple(names.twin_id(watched_id(each)) for each in entry.twins or ())
             prefix = names.twin_id_prefix(escape_prefix(entry.prefix))
             authority = _authority(path.parent / entry.ca_file) if entry.ca_file else None
-            secrets = _secrets(entry, path.parent)
+            hooks[entry.name] = _hook(entry, path.parent, twin_ids, prefix, authority)
         except LedgerError as error:
-            reason = error.detail if error.code is Code.CONFIG_INVALID else error.message
-            detail = f"{path}: webhook {entry.name}: {reason}"
-            raise LedgerError(Code.CONFIG_INVALID, detail) from None
-        hooks[entry.name] = Hook(entry, twin_ids, prefix, secrets, authority)
+            code = error.code if error.code is Code.MISSING_EXTRA else Code.CONFIG_INVALID
+            reason = error.detail if error.code is code else error.message
+            raise LedgerError(code, f"{path}: webhook {entry.name}: {reason}") from None
     return hooks
+
+
+def _hook(
+    entry: Entry, folder: Path, twin_ids: tuple[str, ...], prefix: str, authority: str | None
+) -> Hook:
+    if entry.form is Form.JSON and entry.url:
+        host = urlsplit(entry.url).netloc.rpartition("@")[2]
+        return Hook(entry, entry.url, host, twin_ids, prefix, _secrets(entry, folder), authority)
+    with needing_extra("messages"):
+        from twinledger.portal.webhooks import services  # noqa: PLC0415 - it is optional
+    file = None if entry.secret_file is None else folder / entry.secret_file
+    url = entry.url or secret_text(file, entry.secret_variable)
+    server = services.server_of(url)
+    if not (server.is_encrypted or is_loopback_name(server.name) or entry.allow_plain_http):
+        detail = "others could read its mail; use mailtos://, or set allow_plain_http = true"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    if entry.ca_file and not server.is_encrypted:
+        raise LedgerError(Code.CONFIG_INVALID, "ca_file needs an address with mailtos://")
+    if entry.proxy and server.is_mail:
+        raise LedgerError(Code.CONFIG_INVALID, "mail cannot go through a proxy")
+    entry = entry.model_copy(update={"events": (Kind.ALARM_STATES,)})
+    return Hook(entry, url, server.host, twin_ids, prefix, (), authority)
 
 
 def _authority(path: Path) -> str:

@@ -47,6 +47,25 @@ class Position:
 
 
 @dataclass(frozen=True, slots=True)
+class Mark:
+    """How far a webhook has come in the public or in the private alarms.
+
+    Attributes:
+        sequence: Every change up to it was delivered, set aside or passed over.
+        read_height: So was every closing up to this block.
+        height: With `time_us`, the last moment at which that was all that there was to find.
+        is_settled: Whether the mirror has finished its look at history. Until then, only what
+            has happened since that moment is news.
+    """
+
+    sequence: int
+    read_height: int
+    height: int
+    time_us: int
+    is_settled: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Split:
     """The size of the pieces of one transaction's updates, which a receiver has found too large."""
 

@@ -16,7 +16,8 @@ from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.progress import Phase, Progress
-from twinledger.portal.webhooks.delivery import Courier, Surroundings
+from twinledger.portal.webhooks.delivery import Courier
+from twinledger.portal.webhooks.runner import Surroundings
 from twinledger.portal.webhooks.settings import read_hooks
 
 

@@ -24,8 +24,8 @@ from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import history
 from twinledger.portal.webhooks import receiver
-from twinledger.portal.webhooks.delivery import backoff_s
 from twinledger.portal.webhooks.dispatcher import Dispatcher
+from twinledger.portal.webhooks.runner import backoff_s
 
 pytestmark = pytest.mark.slow
 
@@ -295,14 +295,14 @@ def test_the_file_is_followed_and_a_hanging_receiver_delays_only_itself(scene, m
         assert hanging.posted[1].id == hanging.posted[0].id
 
     class Following:
-        chain_id = scene.chain.genesis.chain_id
+        chain_id, lake = scene.chain.genesis.chain_id, None
         progress = property(lambda _: scene.progress())
 
     monkeypatch.setattr(receiver, "DEADLINE_S", 3600)
     mirror = SimpleNamespace(
-        database=scene.mirrored.database, follower=Following(), now_us=scene.now_us
+        database=scene.mirrored.database, follower=Following(), now_us=scene.now_us, member=""
     )
-    file, dispatcher = scene.folder / "webhooks.toml", Dispatcher(mirror, scene.folder, None)
+    file, dispatcher = scene.folder / "webhooks.toml", Dispatcher(mirror, scene.folder, None, "")
     with Receiving() as hanging:
         hanging.replies.append(lambda _: hanging.ended.wait())
         try:

@@ -74,4 +74,4 @@ def test_plain_http_is_allowed_to_this_machine_or_when_the_entry_says_so(tmp_pat
         {"name": "b", "url": "http://user:sesame@erp.example:81/", "allow_plain_http": True},
     ]
     hooks = read_hooks(write_webhooks(tmp_path / "webhooks.toml", *entries))
-    assert [each.entry.host for each in hooks.values()] == ["[::1]:9000", "erp.example:81"]
+    assert [each.host for each in hooks.values()] == ["[::1]:9000", "erp.example:81"]

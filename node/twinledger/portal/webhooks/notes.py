@@ -1,0 +1,56 @@
+"""A message to people, and the process that `services` sends it in."""
+
+import asyncio
+import json
+import re
+from dataclasses import asdict, dataclass
+from typing import Final
+
+from twinledger.ledger.untrusted import printable
+from twinledger.mirror import children
+from twinledger.portal.webhooks.failures import Failure, cause_of
+from twinledger.portal.webhooks.settings import Hook
+
+DEADLINE_S = 60
+"""The time for a whole message, to all of its recipients."""
+_LENGTH_MAX: Final = 900
+_MARKUP: Final = re.compile(r"\.(?=[^\W\d_]{2}|\d+\.\d)|:(?=//)|@|<|\]|=(?=\?)|\{(?=\{)")
+"""The signs from which readers' programs make links, mentions, encoded words or dates."""
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """What people get. Make it with `of`."""
+
+    subject: str
+    sentence: str
+    link: str
+
+    @classmethod
+    def of(cls, subject: str, sentence: str, link: str) -> "Note":
+        """Takes texts that users have a part in, such as the twin id `evil.example`."""
+        return cls(_inert(subject), _inert(sentence), link)
+
+
+def _inert(text: str) -> str:
+    """Returns a text on one line, with an invisible character after each sign of markup."""
+    return _MARKUP.sub("\\g<0>\N{ZERO WIDTH NON-JOINER}", printable(text, _LENGTH_MAX))
+
+
+async def send(hook: Hook, note: Note) -> tuple[Failure | None, bool]:
+    """Returns what has failed, and whether anybody has got the message."""
+    order = {"url": hook.url, "proxy": hook.entry.proxy, "authority": hook.authority}
+    line = json.dumps(order | {"note": asdict(note), "seconds": DEADLINE_S + 1})
+    arguments = ("-m", "twinledger.portal.webhooks.services")
+    try:
+        async with (
+            children.running(f"webhook {hook.entry.name}", arguments, niceness=0) as child,
+            asyncio.timeout(DEADLINE_S),
+        ):
+            child.writer.write(f"{line}\n".encode())
+            failure, is_told = json.loads(await child.reader.readline())
+    except TimeoutError:
+        return Failure(f"did not answer within {DEADLINE_S} s"), False
+    except (OSError, ValueError) as error:
+        return Failure(f"was not asked, since the sending process failed: {cause_of(error)}"), False
+    return failure and Failure(**failure), is_told
