@@ -97,6 +97,8 @@ def _unfired(view: View, row: Alarm) -> RaisedAlarm:
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
     rule = version_name(row.rule, row.rule_version)
     trouble = {Kind.RECALL: _SKIPPED, Kind.FAILURE: "The rule {} failed on this twin."}
+    if row.state == AlarmState.RESOLVED:
+        trouble[Kind.RECALL] = "The rule {} has reached the twins that it had skipped."
     source = TransactionId(b""), (IdentityName(rule),)
     return RaisedAlarm(
         twin_id=row.twin_id,

@@ -99,7 +99,8 @@ class Exposure:
         subject, twins = f"condition of {self.rule}", plural(self.twins, "twin")
         if self.affected:
             length = "at least " * (not self.complete) + sentences.length(self.held_us)
-            return f"The {subject} held for {length}, on {self.affected:,} of {twins}."
+            share = f", on {self.affected:,} of {twins}" if self.twins > 1 else ""
+            return f"The {subject} held for {length}{share}."
         if self.complete:
             return f"No reading of {twins} met the {subject}."
         return f"Whether the {subject} held is not known: not all was checked."

@@ -50,12 +50,16 @@ _PRIVATE_COUNTED: Final = 500
 
 
 class Key(NamedTuple):
-    """An alarm's position in every list. The id of an event is empty."""
+    """An alarm's position in every list. That of an event has no time and no id."""
 
     height: int
     twin_id: str
     version: int
+    time_us: int = 0
     alarm_id: str = ""
+
+
+_KEY: Final = attrgetter(*Key._fields)
 
 
 class Entry(NamedTuple):
@@ -228,7 +232,7 @@ def _rows(
         query = select(episode_schema.alarms).where(_ROWS.state == str(state))
         query = query.where(*_wanted(_ROWS, where), *conditions)
         for row in map(Alarm._make, _fetched(store, query, position)):
-            yield Entry(Key(row.height, row.twin_id, row.version, row.alarm_id), row.name, row)
+            yield Entry(Key(*_KEY(row)), row.name, row)
 
     return merged(map(of_state, where.states))
 
@@ -236,7 +240,7 @@ def _rows(
 def _fetched(store: Connection, query: Select[Any], position: Key | None) -> Iterator[Row[Any]]:
     """Yields the rows of a query below a position, the newest first, in growing batches."""
     columns = query.selected_columns
-    order = [it for it in Key._fields if it in columns]
+    order = _order(columns)
     query = query.order_by(*(columns[it].desc() for it in order))
     for size in chain(_BATCHES, repeat(_BATCHES[-1])):
         rest = query.where(_is_below(columns, position)) if position else query
@@ -255,8 +259,12 @@ def _before(position: Key, judged: Sql | int, *of_group: Sql) -> Select[Any]:
     return query.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
 
 
+def _order(columns: Any) -> tuple[str, ...]:
+    return Key._fields if "alarm_id" in columns else _ORDER
+
+
 def _is_below(columns: Any, position: Key) -> Sql:
-    order = [it for it in Key._fields if it in columns]
+    order = _order(columns)
     own = tuple_(*(columns[it] for it in order))
     start = tuple_(*(literal(getattr(position, it), columns[it].type) for it in order))
     is_tie_below = position.alarm_id and "alarm_id" not in order

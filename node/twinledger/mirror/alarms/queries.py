@@ -106,13 +106,20 @@ def may_close(view: View, twin_id: str, name: str) -> bool:
     return access.decide(view.reader, Permission.WRITE, f"{EVENTS}/{name}").allowed
 
 
-def is_open(view: View, alarm: RaisedAlarm) -> bool:
-    """Returns whether an alarm that the reader was shown, or an earlier one like it, is open."""
+def covered(view: View, alarm: RaisedAlarm) -> tuple[bool, int]:
+    """Returns whether closing an alarm would close any, and how many later ones among them.
+
+    Alarms without an event can share a version, and then no closing tells them apart.
+    """
     where = AlarmFilter(twin_id=alarm.twin_id, name=alarm.name)
-    position = Key(alarm.origin.height, alarm.twin_id, alarm.version + 1)
+    position = Key(
+        alarm.origin.height if alarm.firings else view.height, alarm.twin_id, alarm.version + 1
+    )
     with opened_stores(view) as stores:
-        listings = listings_of(view, stores)
-        return any(next(it.entries(where, position, 1), None) for it in listings)
+        every = merged(it.entries(where, position, PAGE_MAX) for it in listings_of(view, stores))
+        own = [it for it in islice(every, PAGE_MAX) if it.key.version <= alarm.version]
+    rows = (it.row for it in own if it.row and it.row.version == alarm.version)
+    return bool(own), sum(it.time_us > alarm.time_us for it in rows)
 
 
 def _resume(
@@ -123,7 +130,7 @@ def _resume(
         view.twin(where.twin_id)
     if where.rule:
         rules.require_rule(view, where.rule)
-    paging = Paging.resume(view, after, (what, where), int, str, int, str)
+    paging = Paging.resume(view, after, (what, where), int, str, int, int, str)
     return paging, Key(*paging.position) if paging.position else None
 
 

@@ -47,7 +47,7 @@ def status(alarm: RaisedAlarm) -> str:
         return "not borne out by the readings"
     if alarm.state is AlarmState.RESOLVED:
         return "finished"
-    if alarm.kind in (Kind.EVENT, Kind.RECALL):
+    if alarm.kind is Kind.RECALL or not alarm.rule:
         return ""
     spell, is_unchecked = alarm.episode, alarm.verdict is Verdict.NOT_CHECKED
     remarks = {
@@ -55,8 +55,9 @@ def status(alarm: RaisedAlarm) -> str:
         "still holds": alarm.holds,
         "over": alarm.holds is False and spell,
         "unconfirmed": spell and not spell.confirmed,
+        "with gaps in the data": spell and spell.confirmed and spell.gaps,
         "corrected": alarm.correction,
-        "not checked against the readings": is_unchecked and alarm.kind is not Kind.FAILURE,
+        "not checked against the readings": is_unchecked and not alarm.explanation,
     }
     return ", ".join(filter(remarks.get, remarks))
 

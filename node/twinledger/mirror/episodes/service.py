@@ -92,7 +92,8 @@ async def _keep(
             problems[keeper] = problem
             if problem != earlier:
                 _logger.warning("%s", problem, exc_info=error and error.__cause__)
-        heads = (it.head for it in keepers.both)
+        heads = [it.head for it in keepers.both]
+        mirror.alarm_sequences = tuple(it.sequence for it in heads)
         follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
         if not has_more:

@@ -66,6 +66,7 @@ class Mirror:
         follower: Its connection to the node.
         member: The member that runs it.
         now_us: Returns the time at which identities and rules expire.
+        alarm_sequences: They change whenever an alarm does, also without a block.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         large_writes: The turns at a plain write with much JSON.
         jobs: The turns at long work on the archive, which `past.jobs` runs.
@@ -80,6 +81,7 @@ class Mirror:
         self.database = database
         self.follower = follower
         self.now_us = now_us
+        self.alarm_sequences: tuple[int, ...] = ()
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
         self._closed = False
         self._stalled_height: int | None = None

@@ -195,14 +195,8 @@ class Visit:
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
         # Private samples expire at midnight, without a block.
         lake = self.mirror.follower.lake.head.version, self.mirror.now_us() // DAY_US
-        return (
-            progress.height,
-            progress.history_height,
-            progress.phase,
-            node,
-            lake,
-            progress.episodes,
-        )
+        alarms = progress.episodes, self.mirror.alarm_sequences
+        return progress.height, progress.history_height, progress.phase, node, lake, alarms
 
     async def _tick(self) -> None:
         self._ages = [each for each in self._ages if not each[0].is_deleted]

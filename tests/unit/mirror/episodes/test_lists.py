@@ -47,13 +47,13 @@ def test_a_missed_alarm_is_listed_with_its_figures_until_it_is_closed(box):
     (alarm,) = listed(box)
     assert (alarm.firings, alarm.rule, alarm.is_private) == (0, f"{RULE}@1", box.is_private)
     assert alarm.summary.startswith("box: warm from ")
-    assert alarm.summary.endswith(" UTC, 1 hour, peak 12 (over).")
+    assert alarm.summary.endswith(" UTC, 1 hour, peak 12 (over, with gaps in the data).")
     assert ask(box, queries.open_count) == (1, False)
     assert ask(box, queries.closable, 5) == ([("box", "warm")], False)
     box.run(op.close_alarm("box", "warm", alarm.version, "door shut"))
     (closed,) = listed(box, closed=True)
     assert (closed.alarm_id, closed.closing.reason) == (alarm.alarm_id, "door shut")
-    assert (listed(box), ask(box, queries.is_open, alarm)) == ((), False)
+    assert (listed(box), ask(box, queries.covered, alarm)) == ((), (False, 0))
 
 
 def test_a_firing_is_listed_once_before_and_after_it_is_compared_with_the_readings(public):
@@ -119,6 +119,14 @@ def test_pages_and_groups_merge_events_with_public_and_private_alarms(private):
     assert len(pages(queries.page, AlarmFilter.of(rule=RULE, owner="utility"), 2)) == 9
 
 
+def test_alarms_of_one_block_are_in_the_order_of_time_and_a_closing_covers_them_all(private):
+    private.adopt()
+    private.send([it for number in range(5) for it in spell(40 + 20 * number, 12)])
+    alarms = listed(private)
+    assert [it.time_us for it in alarms] == [at(130 - 20 * it) for it in range(5)]
+    assert [ask(private, queries.covered, it) for it in alarms[::4]] == [(True, 0), (True, 4)]
+
+
 def test_who_may_read_only_the_event_gets_no_figure(public):
     public.adopt()
     let_guest_read(public, "event")
@@ -163,7 +171,7 @@ def test_time_out_of_range_counts_the_parts_of_short_spells_within_a_period(box)
     answer = ask(box, exposure.time_out_of_range, RULE, from_us=at(2), to_us=at(43))
     (twin,) = answer.items
     assert (twin.held_us, twin.recorded_held_us) == (11 * MINUTE_US, 12 * MINUTE_US)
-    assert answer.summary == f"The condition of {RULE} held for 11 minutes, on 1 of 1 twin."
+    assert answer.summary == f"The condition of {RULE} held for 11 minutes."
     spells = ask(box, exposure.episodes, RULE, "box", from_us=at(21)).items
     assert [(it.start_us, it.end_us) for it in spells] == [
         *((at(40), at(48)), (at(23), at(26)), (at(20), at(22)))

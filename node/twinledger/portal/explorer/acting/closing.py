@@ -22,6 +22,7 @@ from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements, twins
 from twinledger.portal.signing.signer import Result
 from twinledger.portal.web.headers import PICTURES
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.content.records import Content
 
 _PREVIEW: Final = """setTimeout(() => {
@@ -45,7 +46,7 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> No
     with dialog.body:
         dialog.heading(title)
         try:
-            own, owner = member_of(visit.identity), await visit.ask(_owner_if_open, alarm)
+            own, (owner, later) = member_of(visit.identity), await visit.ask(_owner_if_open, alarm)
         except LedgerError as error:
             advice.problem(error)
             return
@@ -60,6 +61,11 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> No
             f"This closes the alarm of {words.moment(alarm.time_us)} and earlier ones like it.",
             "quiet",
         )
+        if later:
+            text = (
+                f"It also closes {plural(later, 'later alarm')} that the ledger cannot tell apart."
+            )
+            elements.line(text, "attention")
         if alarm.holds:
             elements.line(
                 "Its condition still holds. If that goes on, it opens again.", "attention"
@@ -76,10 +82,12 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> No
             forms.decision("Review", dialog.close)
 
 
-def _owner_if_open(view: View, alarm: RaisedAlarm) -> str:
-    if not queries.is_open(view, alarm):
+def _owner_if_open(view: View, alarm: RaisedAlarm) -> tuple[str, int]:
+    """Also returns the number of later alarms that a closing would cover."""
+    is_open, later = queries.covered(view, alarm)
+    if not is_open:
         raise LedgerError(Code.NO_OPEN_ALARM, f"{alarm.name} of {alarm.twin_id}")
-    return view.twin(alarm.twin_id).owner
+    return view.twin(alarm.twin_id).owner, later
 
 
 async def _confirm(

@@ -44,13 +44,13 @@ async def show(visit: Visit) -> None:
             await visit.ask(exposure.episodes, rule, twin_id, limit=_PAGE, after=after, **period),
         )
 
-    region = Region("the episodes", load, lambda it: _draw(visit, *it))
     is_chosen = from_us is not None or to_us is not None
     path = visit.request.scope["path"]
     with elements.details("Choose a period", open=is_chosen or None), elements.form(path):
         Tag("input", type="hidden", name="twin", value=visit.parameter("twin"))
         end_us = words.now_us() if to_us is None else to_us
         PeriodFields("Show").fill(end_us - 7 * DAY_US if from_us is None else from_us, end_us)
+    region = Region("the episodes", load, lambda it: _draw(visit, *it))
     await coverage.wait(visit.mirror, visit.identity)
     await region.reload()
     if twin_id and not after:

@@ -256,7 +256,7 @@ def _how_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
         Tag("pre", text=step.command(**values), tabindex=0)
         elements.note(
             "Run it with your own profile, and add --reason if you like. It closes this alarm and"
-            " all earlier ones of this twin and name, but no later one."
+            " all earlier ones of this twin and name, but none that opens later."
         )
 
 
