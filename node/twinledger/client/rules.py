@@ -235,6 +235,9 @@ class RuleRegistry:
         until none is left, and calls `progress` in the event loop after each. `timeout_seconds`
         applies to each transaction. A `LedgerWarning` names the twins on which the rule failed.
 
+        Under protocol 3, if that action has finished but some twins refused it, each of those is
+        tried once more. That needs an admin of the twin's owner or of the rule's member.
+
         Raises:
             LedgerError: RULE_NOT_DUE, TWIN_NOT_FOUND or ACCESS_DENIED among others.
         """
@@ -243,6 +246,7 @@ class RuleRegistry:
         read = partial(self._binding, operation.trigger_rule.rule, twin_id, seconds)
         await require_protocol_2(self._session, seconds, "triggers")
         rule, receipts = await read(), list[TransactionReceipt]()
+        untried = rule.progress.failed if rule.progress and rule.progress.finished else 0
         try:
             while True:
                 earlier = rule.progress
@@ -251,14 +255,20 @@ class RuleRegistry:
                 except Rejected as error:
                     if error.code is not Code.RULE_NOT_DUE or not earlier:
                         raise
-                    if earlier.finished:  # else a mirror has finished it first
+                    untried = 0
+                    if earlier.finished and not receipts:  # else others have finished it first
                         if earlier.failed:
                             error.detail += f". It has finished with {earlier}. {REFUSED_TWINS}"
                         raise
                 rule = await read()
                 if rule.progress and progress:
                     progress(rule.progress)
-                if rule.progress in (None, earlier) or (rule.progress and rule.progress.finished):
+                parts = sum(bool(it.related_id) for each in receipts[-1:] for it in each.firings)
+                untried = untried - parts if parts and rule.progress else 0
+                is_over = rule.progress in (None, earlier) or (
+                    rule.progress and rule.progress.finished
+                )
+                if is_over and untried <= 0:
                     return TriggeredRule(rule.id, tuple(receipts), rule.progress)
         finally:
             warn(failures(it for each in receipts for it in each.firings), may_raise=False)

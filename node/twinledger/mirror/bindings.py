@@ -1,10 +1,12 @@
 """The rules that bind one twin now, with what each is waiting for and how far it has come."""
 
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any, Final
 
 from sqlalchemy import BigInteger, literal, select, tuple_
 
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
@@ -17,7 +19,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.private.bindings import private_series_key
 from twinledger.twins.private.contracts import series_at
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules import binding, progress, records
+from twinledger.twins.rules import binding, old_data, progress, records
 from twinledger.twins.rules.deciding import leaf_keys
 from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.watching import due_us
@@ -61,7 +63,7 @@ class FanOutProgress:
         time_us: The time of its cause.
         total: The related twins at the firing. Later relationships can change the number reached.
         done: The twins on which it has acted.
-        failed: Those for which it was refused. It does not try them again.
+        failed: Those for which it was refused, and has not succeeded since.
         finished: Whether no twin is left.
         refused: The first 100 of those that you may see; the failed firings have all.
     """
@@ -153,14 +155,16 @@ def _pending(
 
 
 def _written_us(view: View, twin_id: str, path: str) -> int:
-    """Returns the time of the block that last wrote the property or series that holds a path."""
+    """Returns the last sign of life of the property or series that holds a path."""
+    minds_age = load_protocol(view.state).at(view.height + 1) >= old_data.SINCE_PROTOCOL
     for key in leaf_keys(path):
         section, _, name = key.partition("/")
         query = select(schema.properties.c.block_time_us).filter_by(section=section, path=name)
         if section == "telemetry":
-            query = select(schema.series.c.block_time_us).filter_by(name=name)
-        if (time_us := view.scalar(query.filter_by(twin_id=twin_id))) is not None:
-            return int(time_us)
+            series = schema.series.c
+            query = select(series.block_time_us, series.latest_us).filter_by(name=name)
+        if (row := view.row(query.filter_by(twin_id=twin_id))) is not None:
+            return old_data.alive_us(row[-1], row[0]) if minds_age else int(row[0])
     return 0
 
 
@@ -186,6 +190,10 @@ def _refused(view: View, twin_id: str, rule: str) -> list[RefusedPart]:
         tuple_(*position) > tuple_(*(literal(each, BigInteger) for each in start)),
         disclosure.is_readable(view),
     )
-    return [
-        RefusedPart(*row) for row in view.rows(query.order_by(*position).limit(REFUSALS_LISTED))
-    ]
+    prefix = progress.skipped_prefix(twin_id, rule)
+    if skipped := [*islice(view.state.scan(prefix), REFUSALS_LISTED)]:  # it may have been retried
+        part_ids = [key.removeprefix(prefix).decode() for key, _ in skipped]
+        query = query.where(_FIRINGS.related_id.in_(part_ids))
+    order = [each.desc() for each in position] if skipped else position
+    rows = view.rows(query.order_by(*order).limit(REFUSALS_LISTED))
+    return [RefusedPart(*each) for each in sorted({it[0]: it[1] for it in rows[::-1]}.items())]

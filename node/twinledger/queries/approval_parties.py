@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import combinations, islice
 from typing import Any, Final
 
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import (
     IDENTITIES,
     IdentityRecord,
@@ -41,10 +42,12 @@ from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.private import contracts
 from twinledger.twins.private.bindings import find_private_series
 from twinledger.twins.private.defaults import find_default
-from twinledger.twins.records import TwinRecord
+from twinledger.twins.records import SeriesSpan, TwinRecord
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.deciding import NOTICES
-from twinledger.twins.state_keys import series_leaf_key
+from twinledger.twins.rules.definitions import RuleKind
+from twinledger.twins.rules.old_data import SINCE_PROTOCOL
+from twinledger.twins.state_keys import series_key, series_leaf_key
 from twinledger.twins.visibility import Visibility
 from twinledger.v1.operation_pb2 import Operation
 
@@ -174,6 +177,7 @@ def _demands(
                 continue
             yield from _twin_demands(visibility.access(twin), asker, kind, message)
             yield from _series_demands(visibility, twin, kind, message)
+            yield from _consents(state, _mended(state, twin, operation.correct_samples))
             if operation.close_alarm.name in NOTICES:
                 yield from _consents(state, bindings(state, twin).versions)
             if kind == "transfer_twin" and twin_id not in transferred:
@@ -191,6 +195,20 @@ def _ended_for_member(state: SortedState, member: str, operation: Operation) -> 
         name = records.version_name(rule, accepted.version)
         ended += [name] if binding.is_in_force(state, name) else []
     return ended
+
+
+def _mended(state: SortedState, twin: TwinRecord, correction: Any) -> Iterator[str]:
+    """Yields the requirements that compare a latest sample, which is corrected, with the last."""
+    if not correction.changes or load_protocol(state).version < SINCE_PROTOCOL:
+        return
+    raw = state.get(series_key(twin.twin_id, correction.series))
+    latest_us = None if raw is None else SeriesSpan.decode(raw).latest_us
+    if any(each.time_us == latest_us for each in correction.changes):
+        for name in contracts.rules_reading(state, twin).get(correction.series, ()):
+            rule = records.VersionRecord.decode(state.get(records.version_key(name)) or b"")
+            second = rule.definition.second
+            if rule.definition.kind is RuleKind.REQUIRE and second and second.reads_before:
+                yield name
 
 
 def _consents(state: SortedState, rules: Iterable[str]) -> Iterator[SignOff]:

@@ -96,7 +96,7 @@ def _firing(when: When, words: _Words, is_second: bool) -> Iterator[str]:
         paths = " or ".join(map(print_path, when.silent))
         also = "" if when.condition.literal.bool_value else f", and all that time {condition}"
         yield f"It fires when nothing has been written to {paths} for {duration}{also}."
-        yield "It fires once for each silence, which is measured by the ledger's clock."
+        yield "It fires once for each silence."
     elif when.in_total:
         yield (
             f"Mirrors add up the time in which {condition}, over the twin's whole life, and open"
@@ -135,11 +135,11 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
 def _samples(when: When) -> Iterator[str]:
     late = "" if when.duration_us else ", and also when it arrives late"
     yield f"Every sample counts, also inside a batch{late}."
-    if when.duration_us and not when.silent:
+    only_raises = all(each.HasField("raise_event") for each in when.actions)
+    if when.duration_us and not when.silent and not only_raises:
         yield (
-            "The duration is exact only for samples that arrive in the order of time. Late ones up"
-            " to an hour apart count as consecutive, so it may fire falsely or miss a run. It fails"
-            " if a corrected value makes the condition true, or late samples lie too far apart."
+            "Alarms follow the readings however these arrive. For its other actions the duration is"
+            " exact only for samples that arrive in the order of time and are not corrected."
         )
 
 

@@ -190,7 +190,7 @@ def test_a_recall_says_how_far_it_came_and_is_finished_by_following_the_advice(w
         words = " ".join(text.split())
         assert "598 of 600 twins, 2 refused" in words
         assert "/firings?failed=true" in words
-        assert "make the condition false and then true again" in words
+        assert "make the condition false and true again" in words
     assert "does not bind" in world.fail("RULE_NOT_DUE", "rule", "trigger", "x", "--twin", "lot-1")
 
 

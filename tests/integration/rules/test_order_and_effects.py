@@ -30,7 +30,7 @@ CONTENTS = {
     LOT: [{"@type": "Relationship", "name": "includes", "target": CELL}, DEFECTIVE],
     CELL: [DEFECTIVE],
 }
-LATE = "may fire falsely or miss a run"
+LATE = "may act falsely or miss a run"
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +42,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             head = {"@context": "dtmi:dtdl:context;3", "@type": "Interface"}
             ledger.models.add([head | {"@id": it, "contents": CONTENTS[it]} for it in CONTENTS])
             scope = f'for model "{BOX}" and subtypes'
-            ledger.rules.add(f"rule warm {scope} when t > 8 for 10m then raise warm", accept=True)
+            then = 'then raise warm create "Claim" related by about'
+            ledger.rules.add(f"rule warm {scope} when t > 8 for 10m {then}", accept=True)
             ledger.rules.add(f"rule sane {scope} require !has(t) || t >= 0", accept=True)
         yield site
 
@@ -135,7 +136,10 @@ def test_late_samples_under_a_duration_are_warned_of_once(site, ledger, twin):
     assert LATE not in warned(ledger.twins.record, twin, {"t": samples[-2:]})
     assert warned(ledger.twins.record, twin, {"t": samples[-3:-2]}).count(LATE) == 1
     output = site.type("twin", "record", twin, "t", "--csv", table(site, twin, samples[:-3]))
-    assert (" ".join(output.split()).count(LATE), "--each-sample" in output) == (1, True)
+    assert (" ".join(output.split()).count(LATE), "rule try" in " ".join(output.split())) == (
+        1,
+        True,
+    )
     earlier = table(site, twin, Samples([BEGIN_US - HOUR_US], [5.0]))
     assert LATE in " ".join(site.type("import", earlier, "--twin", twin, "--yes").split())
 

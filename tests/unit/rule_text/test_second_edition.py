@@ -243,8 +243,10 @@ EXPLAINED = {
     "when temperature > 8 for 10m then raise warm": (
         "is above 8, and that has been so for 10 minutes without a break.",
         "Every sample counts, also inside a batch.",
-        "The duration is exact only for samples that arrive in the order of time.",
         "any member's mirror triggers it",
+    ),
+    "when temperature > 8 for 10m then set recalled = true": (
+        "For its other actions the duration is exact only for samples that arrive in the order",
     ),
     "when temperature > 8 then raise warm": ("inside a batch, and also when it arrives late.",),
     "when silent(temperature) && recalled for 1h then raise offline": (

@@ -23,6 +23,9 @@ def trigger(name: str, twin_id: str, connection: Connection) -> None:
 
     A rule is due when its time has come, or while it has not reached each related twin. In that
     case this goes on until none is left. Mirrors do both by themselves. It needs protocol 2.
+
+    Under protocol 3 it also tries again the twins that refused the action, for an admin of the
+    twin's owner or of the rule's member.
     """
     refuse_to_ask("a trigger needs nobody's approval")
     is_quiet = wants_json()

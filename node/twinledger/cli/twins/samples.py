@@ -323,6 +323,9 @@ def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
             filter(None, (code, last_details[rule, code])),
         )
         outcome = f"failed {times} ({': '.join(reason)})" if failed else f"fired {times}"
+        if code and not failed:
+            why = last_details[rule, code] or "its samples are old"
+            outcome += f" and left out an action: {why}"
         click.echo(printable(f"The rule {rule} {outcome}."))
     alarms = Counter(it.rule for each in receipts for it in possible_notices(each))
     for rule, count in sorted(alarms.items()):

@@ -126,7 +126,7 @@ class Delivery(Courier):
         self._note = note
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
-        self._firings = Counter[str]()
+        self._firings, self._left_out = Counter[str](), Counter[str]()
         self._transactions = self._height = self._rejection_count = 0
         self._existing: set[str] = set()
         self._window = _IN_FLIGHT[0]
@@ -138,7 +138,10 @@ class Delivery(Courier):
     def result(self) -> ImportResult:
         """The result so far."""
         counts = ImportCounts(**self._recorded)
-        firings = tuple(RuleFirings(*each) for each in sorted(self._firings.items()))
+        firings = tuple(
+            RuleFirings(rule, count, left_out=self._left_out[rule])
+            for rule, count in sorted(self._firings.items())
+        )
         rejections = self._rejections.grouped()
         return ImportResult(counts, self._transactions, self._height, rejections, firings)
 
@@ -147,6 +150,7 @@ class Delivery(Courier):
         self._height = max(self._height, receipt.height)
         fired = (each for each in without_notices(receipt) if not (each.failed or each.related_id))
         self._firings.update(each.rule for each in fired)
+        self._left_out.update(each.rule for each in receipt.firings if each.has_left_out)
 
     def note_corrected(self, count: int, receipts: Sequence[TransactionReceipt]) -> None:
         """Counts the samples of a correction, which took these transactions."""

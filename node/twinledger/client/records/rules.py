@@ -109,7 +109,8 @@ class FanOutProgress:
 
     Attributes:
         done: The twins on which it has acted.
-        failed: The twins for which the action was refused. They are not tried again.
+        failed: The twins for which the action was refused. Under protocol 3, `trigger` tries them
+            again.
         total: The number of related twins when it fired.
         finished: Whether no twin is left.
     """
@@ -188,6 +189,8 @@ class RuleFirings:
         old_commands: In a plan, how often old samples may make it send a command or set a desired
             value.
         twins: The twins of those samples.
+        left_out: How many of its firings leave out a command or a desired value, because their
+            samples are old. Only protocol 3 does that.
     """
 
     rule: str
@@ -195,12 +198,20 @@ class RuleFirings:
     actions: tuple[str, ...] = ()
     old_commands: int = 0
     twins: tuple[str, ...] = ()
+    left_out: int = 0
 
     def sentence(self, *, is_done: bool = False) -> str:
         """Returns it in words."""
         times = f"{'fired' if is_done else 'would fire'} {phrases.plural(self.count, 'time')}"
         actions = f": it {phrases.listing(self.actions)}" if self.actions else ""
-        return printable(f"The rule {self.rule} {times if self.count else 'may fire'}{actions}.")
+        text = f"The rule {self.rule} {times if self.count else 'may fire'}{actions}."
+        if self.left_out:
+            verb, times = (
+                "left" if is_done else "would leave",
+                phrases.plural(self.left_out, "time"),
+            )
+            text += f" It {verb} out commands or desired values {times}, as the samples are old."
+        return printable(text)
 
 
 def rule_names(state: Mapping[bytes, bytes]) -> list[str]:

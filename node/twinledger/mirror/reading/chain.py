@@ -18,6 +18,7 @@ from twinledger.ledger.heads.checkpoint import head_of
 from twinledger.ledger.json_form import operation_json, record_to_json
 from twinledger.ledger.receipt import (
     APPROVAL_KINDS,
+    RULE_KINDS,
     Event,
     EventKind,
     Firing,
@@ -287,8 +288,8 @@ def _attempts(view: View, query: Select[Any]) -> tuple[ApprovalAttempt, ...]:
 
 
 def _failures(view: View, row: Row[Any], receipt: Receipt) -> list[Refusal]:
-    """Returns the reasons why rules failed after a transaction."""
-    if all(event.kind is not EventKind.RULE_FAILED for event in receipt.events):
+    """Returns the reasons why rules failed or left something out after a transaction."""
+    if all(event.kind not in RULE_KINDS for event in receipt.events):
         return []
     table, index = schema.firings.c, row.transaction_index
     query = select(table.code, table.position, table.detail).where(table.code.is_not(None))

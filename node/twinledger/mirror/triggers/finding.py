@@ -24,6 +24,7 @@ from twinledger.mirror.triggers.schedule import BATCH_MAX, ENTRIES_MAX, INTERVAL
 from twinledger.mirror.triggers.state import RuleState
 from twinledger.twins import tallies
 from twinledger.twins.fleets import fleet_key
+from twinledger.twins.rules.old_data import SINCE_PROTOCOL
 
 SWEEP_US: Final = HOUR_US
 _CROWDED_SWEEP_US: Final = MINUTE_US
@@ -98,7 +99,7 @@ class Finder:
         self._hash: str | None = None
         self._queue: FairQueue[str | _Sweep] = FairQueue()
         self._sweeps: dict[tuple[str, str | None], _Sweep] = {}
-        self._sweep_us = self._crowded_sweep_us = 0
+        self._sweep_us = self._crowded_sweep_us = self._protocol = 0
         self._fleets: list[bytes | None] = []
 
     @property
@@ -173,6 +174,7 @@ class Finder:
             self._updates_height = height if is_time else self._updates_height
         elif height != self.height and not self._has_private and tallies.has_private(state):
             self._has_private = is_time = True
+        is_time = (self._reaches_protocol_3(state, height) and self.is_needed) or is_time
         if is_time or (height != self.height and self.is_needed):
             self._take_rules(connection, state)
         if is_time:
@@ -183,6 +185,13 @@ class Finder:
             self._crowded_sweep_us = now_us + _CROWDED_SWEEP_US
             while self.schedule.crowded:
                 self._sweep(self.schedule.crowded.pop(), None)
+
+    def _reaches_protocol_3(self, state: RuleState, height: int) -> bool:
+        """Returns True once. Old samples are no sign of life then, so silences are due earlier."""
+        if height == self.height or self._protocol >= SINCE_PROTOCOL:
+            return False
+        self._protocol = load_protocol(state).at(height + 1)
+        return self._protocol >= SINCE_PROTOCOL
 
     def _has_rules(self, connection: Connection, state: RuleState, after: int) -> bool:
         versions = connection.execute(_NEW_VERSIONS, {"after": after}).all()

@@ -18,7 +18,7 @@ from twinledger.twins.access_rules import Permission
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models.records import find_model
 from twinledger.twins.private.bindings import PRIVATE_TWINS, private_series_key
-from twinledger.twins.private.contracts import series_at
+from twinledger.twins.private.contracts import agreed_series, series_at
 from twinledger.twins.private.defaults import PRIVATE_MODELS, find_default, load_private_models
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
@@ -99,6 +99,8 @@ class BlindRules:
     def _reads(self, version: str, along: str | None) -> list[tuple[str, str]]:
         """Returns what a rule reads of its own twin, along a relationship, or along any (None)."""
         definition = self._definition(version)
+        if along == _OWN and definition.only_raises and not agreed_series(definition):
+            return []  # the readers' mirrors raise its alarms
         related = (related_path(it) for it in definition.paths if it.startswith(RELATED))
         paths = [path for name, path in related if along in (name, None)]
         return [

@@ -259,12 +259,12 @@ def test_one_other_member_cannot_change_the_terms_while_the_own_node_is_silent(
 def test_rules_that_would_go_blind_are_named_until_that_is_confirmed(site, clinic, new_twin):
     twin, ward, sample = new_twin("Cot"), new_twin("Ward"), {"pulse": [(site.now, 1)]}
     clinic.twins.relate(ward, "has", twin)
-    rule = 'rule {} for model "{}" when {} > 150 then raise racing(1)'.format
+    rule = 'rule {} for model "{}" when {} > 150 then {}'.format
     own, related = (
-        rule("own", "Cot", "telemetry.pulse"),
-        rule("far", "Ward", "related(has).telemetry.pulse"),
+        rule("own", "Cot", "telemetry.pulse", "set racing = true"),
+        rule("far", "Ward", "related(has).telemetry.pulse", "raise racing(1)"),
     )
-    for each in (own, related):
+    for each in (own, related, rule("alarm", "Cot", "telemetry.pulse", "raise racing(1)")):
         clinic.rules.add(each, accept=True)
     both = "clinic/far@1 reads pulse; clinic/own@1 reads pulse"
     with refused(Code.RULE_READS_SERIES, both):

@@ -420,3 +420,16 @@ def test_a_contract_is_triggered_once_for_a_series_that_it_cannot_see(plant: Pla
         plant.write(each)
         plant.run_until(plant.second + 20)
         assert plant.outcomes() == {"COMMITTED": count}
+
+
+def test_from_protocol_3_on_a_silence_counts_from_the_time_of_the_latest_sample(plant):
+    plant.create("pump")
+    plant.adopt(SILENCE)
+    plant.sample("pump")
+    plant.run_until(40)
+    plant.write(op.record("pump", {"t": [(Timestamp(plant.start_us + 10 * SECOND_US), 1.0)]}))
+    plant.run_until(65)
+    plant.mirrored.upgrade(3)
+    plant.run_until(300)
+    assert plant.fired == [(70, "utility/rule@1", "pump")]
+    assert "RULE_NOT_DUE" not in plant.outcomes()

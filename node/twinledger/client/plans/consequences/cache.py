@@ -78,7 +78,8 @@ class RuleCache:
         has_unlisted: Whether older versions exist, one of which may have followed a twin too.
         fanning_out: The ids of those that act on each related twin.
         on_series: Each `require` and `when` of the first edition, with each series that it reads.
-        on_durations: Each `when` with a duration, with each series that its condition reads.
+        on_durations: Each `when` with a duration that does more than raise alarms, with each
+            series that its condition reads.
         on_properties: Each rule with each property that it reads, by section and path.
         following: The relationships along which they read or act.
         related_names: The first segment of each property and series that a `require` reads there.
@@ -173,6 +174,7 @@ class RuleCache:
             (each, path.removeprefix(_SERIES))
             for each, definition in definitions
             if each.definition.when.duration_us and not each.definition.when.silent
+            if not definition.only_raises
             for path in expressions.own_paths(definition.expression.paths)
             if path.startswith(_SERIES)
         ]
@@ -253,11 +255,15 @@ class RuleCache:
         return writing
 
     async def has_second_edition(self) -> bool:
-        """Returns whether protocol 2 is in force, asking at most once for each `refresh`."""
-        if self._protocol == 1 and self._protocol_read_at < self._read_at:
+        """Returns whether protocol 2 is in force."""
+        return await self.has_protocol(2)
+
+    async def has_protocol(self, version: int) -> bool:
+        """Returns whether a version is in force, asking at most once for each `refresh`."""
+        if self._protocol < version and self._protocol_read_at < self._read_at:
             agreed = await self.reads.consortium(None, allow_uncertified=True)
             self._protocol, self._protocol_read_at = agreed.protocol_in_force, self._read_at
-        return self._protocol > 1
+        return self._protocol >= version
 
 
 async def _has_any_rule(node: RemoteNode, seconds: float) -> bool:

@@ -22,8 +22,9 @@ _FULL_PARTS_MIN: Final = 50
 _CONTINUED: Final = "The members' mirrors continue it. An admin or auditor can do that too"
 REFUSED_TWINS: Final = (
     "The refused twins are listed on the twin's page in a mirror's explorer, and by its REST API at"
-    " /firings?failed=true. They are not tried again, also not after a grant. To repeat the action,"
-    " make the condition false and then true again, which acts on every related twin anew"
+    " /firings?failed=true. They are not tried again by themselves. Once the cause is removed, an"
+    " admin of the twin's owner or of the rule's member can retry them with `rule trigger`. That"
+    " needs protocol 3; otherwise make the condition false and true again, which acts on all anew"
 )
 
 

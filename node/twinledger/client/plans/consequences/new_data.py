@@ -24,9 +24,8 @@ _CODE: Final = "RULE_MISSES_DATA"
 _PRIVATE: Final = "The rule {} does not see private values, so for it {} is missing."
 _LATE: Final = (
     "The rule {rule} has a duration, and some of these samples are older than the latest of"
-    " {series}. The ledger does not know their neighbours: it takes late samples up to an hour"
-    " apart as consecutive, so the rule may fire falsely or miss a run. For the exact answer, try"
-    " the rule on a mirror with --each-sample."
+    " {series}. The ledger does not know their neighbours, so the rule may act falsely or miss a"
+    " run. Only its alarms follow the readings. To see what the readings say, use `rule try`."
 )
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from twinledger.client.plans.rehearsing import casting, stand_in, tally
     from twinledger.client.plans.rehearsing import rehearsal as rehearsal_module
     from twinledger.client.records import rules as rule_records
-    from twinledger.twins.rules import expressions, well_formed
+    from twinledger.twins.rules import expressions, old_data, well_formed
 else:
     rule_records = deferred("twinledger.client.records.rules")
     casting = deferred("twinledger.client.plans.rehearsing.casting")
@@ -31,6 +31,7 @@ else:
     stand_in = deferred("twinledger.client.plans.rehearsing.stand_in")
     tally = deferred("twinledger.client.plans.rehearsing.tally")
     expressions = deferred("twinledger.twins.rules.expressions")
+    old_data = deferred("twinledger.twins.rules.old_data")
     well_formed = deferred("twinledger.twins.rules.well_formed")
 
 _RULES_AGE_SECONDS: Final = 1.0
@@ -86,13 +87,14 @@ class HistoryGuard:
         await self._cache.refresh(0.0)
         if not self._cache.has_unlisted and all(it.kind == "require" for it in self._cache.rules):
             return ()
-        return await _through(self._begin(self._session.time.now_us - OLD_US, known), transactions)
+        rehearsal = await self._begin(self._session.time.now_us - OLD_US, known)
+        return await _through(rehearsal, transactions)
 
     async def begin(self, *, accepts_rules: bool) -> "rehearsal_module.Rehearsal | None":
         """Begins the rehearsal of a write that comes in parts; None if nothing could stop it."""
         if current_consent().allow_commands or not (await self.may_command(0.0) or accepts_rules):
             return None
-        return self._begin(self._session.time.now_us - OLD_US, {})
+        return await self._begin(self._session.time.now_us - OLD_US, {})
 
     def actions(self, rule_id: str) -> tuple[str, ...]:
         """Returns what a rule does when it fires; nothing if it was not among those read last."""
@@ -149,17 +151,19 @@ class HistoryGuard:
                     await self._cache.refresh(0.0)
                 elif not (may_command and is_seen):
                     return ()
-                return await _through(self._begin(old_before_us, {}, member), transactions)
+                return await _through(await self._begin(old_before_us, {}, member), transactions)
             except LedgerError as error:
                 if error.code not in RETRYABLE or deadline.remaining <= _PAUSE_SECONDS:
                     raise
             await asyncio.sleep(_PAUSE_SECONDS)
 
-    def _begin(
+    async def _begin(
         self, old_before_us: int, known: Mapping[str, TwinSummary], member: str = ""
     ) -> "rehearsal_module.Rehearsal":
         own = self._session.identity.member if self._session.identity else ""
         scene = stand_in.Scene(self._session.time.now_us, old_before_us, member or own)
+        if await self._cache.has_protocol(old_data.SINCE_PROTOCOL):
+            scene.protocol = old_data.SINCE_PROTOCOL
         cast = casting.Cast(self._session, self._cache, self._resolve, scene, known)
         return rehearsal_module.Rehearsal(self._session, self._reads, cast, scene)
 

@@ -13,11 +13,13 @@ from typing import Final, NamedTuple
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read, entry_at, holds, leaf_keys
 from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, overlap
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import HAS, RELATED, Node, own_paths, related_path
 from twinledger.twins.rules.moments import NO_TIME, at_rest
+from twinledger.twins.rules.old_data import NEWS, Age
 from twinledger.twins.rules.operands import Failure
 from twinledger.twins.rules.progress import Run, Watch
 
@@ -52,12 +54,14 @@ class Firing(NamedTuple):
         is_late: Whether the series of its cause has a later sample.
         is_corrected: Whether its cause is a correction.
         is_certain: False if it depends on something that the client cannot know.
+        age: The age for which the ledger leaves actions out.
     """
 
     time_us: int
     is_late: bool = False
     is_corrected: bool = False
     is_certain: bool = True
+    age: Age = NEWS
 
 
 @dataclass(slots=True)
@@ -66,7 +70,9 @@ class Binding:
 
     Attributes:
         count: The number of the certain ones.
-        old_causes: For each of those whose cause is old, the twin that the write was changing.
+        left_out: How many of those leave out a command or a desired value.
+        old_causes: For each firing whose cause is old, and that the ledger does not disarm, the
+            twin that the write was changing.
         run_values: What its actions computed, if the present run began with such a firing.
     """
 
@@ -74,6 +80,7 @@ class Binding:
     definition: Definition
     watch: Watch = field(default_factory=Watch)
     count: int = 0
+    left_out: int = 0
     old_causes: list[str] = field(default_factory=list)
     run_values: list[object] | None = None
 
@@ -98,6 +105,7 @@ class Scene:
         fired: The rules that have fired, by their identity.
         chain: The number of triggers that have led to the present one.
         deadlines: Those that have not fired, by the identity of their rule.
+        protocol: 3 if the ledger leaves out actions for old data.
     """
 
     now_us: int
@@ -108,6 +116,13 @@ class Scene:
     fired: dict[int, Binding] = field(default_factory=dict)
     chain: int = 0
     deadlines: dict[int, Deadline] = field(default_factory=dict)
+    protocol: int = 2
+
+    def age(self, rule: Definition, time_us: int, *, is_late: bool = False) -> Age:
+        """Returns the age of a firing that no `Watcher` has decided, given its newest reading."""
+        if self.protocol < old_data.SINCE_PROTOCOL or rule.second is None:
+            return NEWS
+        return Age(max(self.now_us - time_us, 0), is_late)
 
     def cause_us(self, firing: Firing) -> int:
         """Returns the time of a firing's cause. That of a superseded, corrected sample is old."""
@@ -263,16 +278,27 @@ class StandIn:
 
     def act(self, binding: Binding, firing: Firing, read: Read) -> list[Effect]:
         """Counts the firing of a `when` and returns its effects, unless it would fail."""
+        return self.act_with(binding, firing, self.values(binding.definition, read))
+
+    def act_with(
+        self, binding: Binding, firing: Firing, values: list[object] | None
+    ) -> list[Effect]:
+        """Does the same, given the result of `values`."""
         rule, effects = binding.definition, list[Effect]()
-        if (values := self._values(rule, read)) is None:
+        if values is None:
             return []
         left, cause_us = iter(values), self.scene.cause_us(firing)
         for action in rule.actions:
             leaves = {path: Leaf(next(left), cause_us) for path, _ in action.assignments}
+            if action.kind is ActionKind.SET:
+                leaves = {
+                    path: it for path, it in leaves.items() if old_data.sets(firing.age, path)
+                }
             if action.value is not None:
                 next(left)
             if action.kind is ActionKind.CREATE:
-                targets = [*filter(None, [self.offspring.get(action.name)])]
+                is_created = old_data.acts(firing.age, action)
+                targets = [*filter(None, [self.offspring.get(action.name)] * is_created)]
             else:
                 targets = self.targets[action.relationship] if action.relationship else [self]
                 if len(targets) != 1 and not (action.each or self.is_partial or not self.is_linked):
@@ -283,10 +309,13 @@ class StandIn:
 
     def count(self, binding: Binding, firing: Firing, values: list[object]) -> None:
         """Counts a firing whose actions compute these values."""
-        scene = self.scene
+        scene, is_known = self.scene, firing.is_certain and not self.is_hidden
         is_old = scene.cause_us(firing) < scene.old_before_us
+        if old_data.debt_of(firing.age, binding.definition) != old_data.NO_DEBT:
+            binding.left_out += is_known
+            is_old = is_old and _commands(binding.definition, firing.age)
         scene.fired[id(binding)] = binding
-        binding.count += firing.is_certain and not self.is_hidden
+        binding.count += is_known
         binding.old_causes += [scene.written] * is_old
         if not firing.is_late:
             binding.run_values = values if is_old else None
@@ -297,10 +326,15 @@ class StandIn:
             late, run, read = each.watch.late, each.watch.run, self._resting(self.leaves)
             if late is not None and not late.acted_us:
                 late.acted_us = self.scene.now_us
-                apply(self.act(each, Firing(late.until_us, is_late=True, is_certain=False), read))
+                second = each.definition.second
+                due_us = late.since_us + (second.duration_us if second else 0)
+                age = self.scene.age(each.definition, due_us, is_late=True)
+                firing = Firing(late.until_us, is_late=True, is_certain=False, age=age)
+                apply(self.act(each, firing, read))
             if run is not None and not run.acted_us:
                 run.acted_us = self.scene.now_us
-                apply(self.act(each, Firing(self._known_us(each)), read))
+                age = self.scene.age(each.definition, self._newest_us(each))
+                apply(self.act(each, Firing(self._known_us(each), age=age), read))
             if (heard_us := self._rearming_us(each)) is not None:
                 apply(self.act(each, Firing(heard_us, is_late=True, is_certain=False), read))
 
@@ -309,7 +343,8 @@ class StandIn:
 
         The rule would then report the same silence again.
         """
-        if (second := binding.definition.second) is None or not second.silent:
+        second = binding.definition.second
+        if second is None or not second.silent or self.scene.protocol >= old_data.SINCE_PROTOCOL:
             return None
         heard, written = (
             [time_us for key, time_us in each.items() if is_read(key, second.silent)]
@@ -327,7 +362,7 @@ class StandIn:
                 rule = each.definition
                 if rule.kind is RuleKind.DERIVE or (
                     self.holds(each, self.leaves)
-                    and self._values(rule, self._resting(self.leaves)) == each.run_values
+                    and self.values(rule, self._resting(self.leaves)) == each.run_values
                 ):
                     each.old_causes.pop()
                     each.run_values = None
@@ -378,7 +413,7 @@ class StandIn:
             return HIDDEN if error.reason == UNREADABLE else MISSING
         return MISSING
 
-    def _values(self, rule: Definition, read: Read) -> list[object] | None:
+    def values(self, rule: Definition, read: Read) -> list[object] | None:
         """Returns what the actions of a `when` compute, in order; None if one of them fails."""
         values = [self._value(node, read) for each in rule.actions for node in each.expressions]
         return None if any(each is MISSING for each in values) else values
@@ -386,6 +421,12 @@ class StandIn:
     def _known_us(self, binding: Binding) -> int:
         """Returns how recent a rule's expression is: as the oldest new value that it reads."""
         return min(self._times_us(binding.definition.expression.paths), default=self.scene.now_us)
+
+    def _newest_us(self, binding: Binding) -> int:
+        """Returns the time of the newest value that it reads; a silence is always recent."""
+        times_us = self._times_us(binding.definition.expression.paths)
+        now_us = self.scene.now_us
+        return now_us if is_silent(binding.definition) else max(times_us, default=now_us)
 
     def _times_us(self, paths: Sequence[str]) -> Iterator[int]:
         """Yields the time of each value at some paths that the write has changed."""
@@ -455,6 +496,15 @@ def is_read(key: str, paths: Iterable[str]) -> bool:
 def is_silent(rule: Definition) -> bool:
     """Returns whether a `when` waits for silence, so that only a trigger fires it."""
     return rule.second is not None and bool(rule.second.silent)
+
+
+def _commands(rule: Definition, age: Age) -> bool:
+    """Returns whether a firing of an age still sends a command or sets a desired value."""
+    commanding = (each for each in rule.actions if old_data.commands(each))
+    return any(
+        old_data.acts(age, each) if each.kind is ActionKind.SEND else old_data.sets(age, "desired/")
+        for each in commanding
+    )
 
 
 def _tests_presence(node: Node) -> bool:

@@ -10,6 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.twins.rules.definitions import ActionKind, Definition
+from twinledger.twins.rules.old_data import commands
 
 _DESIRED: Final = "desired/"
 _NAMED_MAX: Final = 3
@@ -17,10 +18,7 @@ _NAMED_MAX: Final = 3
 
 def is_commanding(rule: Definition) -> bool:
     """Returns whether a rule sends a command, or sets a desired value of an existing twin."""
-    sets = (it for it in rule.actions if it.kind is ActionKind.SET)
-    paths = [rule.path, *(path for each in sets for path, _ in each.assignments)]
-    sends = any(each.kind is ActionKind.SEND for each in rule.actions)
-    return sends or any(each.startswith(_DESIRED) for each in paths)
+    return rule.path.startswith(_DESIRED) or any(map(commands, rule.actions))
 
 
 def actions_of(rule: Definition) -> Iterator[str]:
@@ -51,7 +49,8 @@ def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
         rule, count = group[0].definition, sum(each.count for each in group)
         causes = [it for each in group for it in each.old_causes] if is_commanding(rule) else []
         twins = tuple(dict.fromkeys(causes))
-        totals.append(RuleFirings(rule_id, count, tuple(actions_of(rule)), len(causes), twins))
+        actions, left_out = tuple(actions_of(rule)), sum(each.left_out for each in group)
+        totals.append(RuleFirings(rule_id, count, actions, len(causes), twins, left_out))
     return tuple(totals)
 
 

@@ -55,15 +55,20 @@ class _Turn:
     before: Leaves
     details: Sequence[Detail]
     effects: list[Effect] = field(default_factory=list)
+    planned: list[tuple[Firing, list[object] | None]] = field(default_factory=list)
     latest_us: int = NO_TIME
     is_corrected: bool = False
 
     def take(self) -> list[Effect]:
         twin, second = self.twin, self.binding.definition.second
         error = self._take_first() if second is None else self._take_second(second)
+        for firing, values in self.planned:
+            self.effects += twin.act_with(self.binding, firing, values)
         if error is not None and error.reason == UNREADABLE:
             times_us = [each.times_us[0] for each in self.details if each.times_us]
-            firing = Firing(min(times_us or self._changed_us()), is_certain=False)
+            newest_us = max([*self._changed_us(), *times_us])
+            age = twin.scene.age(self.binding.definition, newest_us)
+            firing = Firing(min(times_us or self._changed_us()), is_certain=False, age=age)
             read = at_rest(twin.reader(twin.leaves), twin.scene.budget)
             self.effects += twin.act(self.binding, firing, read)
         return self.effects
@@ -98,8 +103,11 @@ class _Turn:
         moments = Moments(twin.reader(twin.leaves), twin.reader(self.before), scene.budget)
         moments.add(second, arrivals)
         self.latest_us, self.is_corrected = moments.latest_us, moments.is_corrected
-        watcher = Watcher(self.binding.definition, second, self, scene.now_us, scene.budget)
+        rule = self.binding.definition
+        watcher = Watcher(rule, second, self, scene.now_us, scene.budget, scene.protocol)
         watcher.watch(moments)
+        aged = zip(self.planned, watcher.ages, strict=True)
+        self.planned = [(firing._replace(age=age), values) for (firing, values), age in aged]
         return watcher.error
 
     def load_watch(self) -> Watch:
@@ -121,4 +129,4 @@ class _Turn:
 
     def fire(self, time_us: int, read: Read) -> None:
         firing = Firing(time_us, time_us < self.latest_us, self.is_corrected)
-        self.effects += self.twin.act(self.binding, firing, read)
+        self.planned.append((firing, self.twin.values(self.binding.definition, read)))
