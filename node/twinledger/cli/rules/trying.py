@@ -1,6 +1,7 @@
 """`twinledger rule try`: replays history in a mirror's database, and shows what a rule would do."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,7 +21,7 @@ from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.reading.rules import RuleInput
-from twinledger.mirror.trials.answers import Trial, Verdict
+from twinledger.mirror.trials.answers import Trial, TrialEpisode, UncheckedStretch, Verdict
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import InvalidRule
@@ -79,8 +80,8 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
 @click.option(
     "--each-sample",
     is_flag=True,
-    help="Replay each sample as a transaction of its own, even if it was recorded in a batch. A"
-    " rule of edition 2 gets each at its own time.",
+    help="Replay each sample as a transaction of its own, at its own time, even if it was recorded"
+    " in a batch. That is the default for a `when` of edition 2.",
 )
 @click.option(
     "--as-recorded",
@@ -93,18 +94,19 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     default=20,
     show_default=True,
     metavar="N",
-    help="List at most so many outcomes; all are counted.",
+    help="List at most so many outcomes, and so many episodes; all are counted.",
 )
 @mirror_options
 def try_command(file: Path, connection: Connection, files: Files, **options: Any) -> None:
-    """Shows when a rule would have acted in the past, and what it would have done.
+    """Shows when a rule would have acted in the past, what it would have done, and its episodes.
 
     Name a file, or a version on the ledger, such as one that another member offers you. It reads
     the database of your member's mirror with your identity's rights, and writes nothing.
     """
     if _VERSION.fullmatch(str(file)):
         record = connection.run_up_to_date(lambda ledger: ledger.rules.get(str(file)))
-        text, options["member"] = print_rule(record.definition, with_edition=True), record.member
+        text = print_rule(record.definition, with_edition=True)
+        options |= {"member": record.member, "version": record.id}
     else:
         text = read_rule_file(file)
     with mirror_reader(connection, files) as mirror:
@@ -122,7 +124,8 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
             click.echo(f"With --each-sample: {_total(singly)}")
         elif trial.twins_by_own_times and not trial.each_sample:
             recorded = mirror.ask(try_rule, text, **options | {"as_recorded": True, "limit": 1})
-            click.echo(f"With --as-recorded: {_total(recorded)}")
+            if recorded.twins == trial.twins and _total(recorded) != _total(trial):
+                click.echo(f"With --as-recorded: {_total(recorded)}")
 
 
 def _print(trial: Trial) -> None:
@@ -137,8 +140,10 @@ def _print(trial: Trial) -> None:
     if trial.count > len(trial.outcomes):
         click.echo(f"... and {trial.count - len(trial.outcomes):,} more; see --limit.")
     click.echo(("\n" if trial.outcomes else "") + _total(trial))
+    for line in _episode_lines(trial):
+        click.echo(printable(line))
     for note in trial.notes:
-        click.echo(note)
+        click.echo(printable(note))
 
 
 def _total(trial: Trial) -> str:
@@ -146,7 +151,36 @@ def _total(trial: Trial) -> str:
     total = f"It would have {verb} {phrases.plural(trial.count - trial.failures, one, many)}"
     if trial.failures:
         total += f" and failed {phrases.plural(trial.failures, 'time')}"
-    return total + ("." if trial.complete else ", in what could be replayed.")
+    if not (trial.complete or trial.count):
+        return "Not checked" + (
+            " in full. It would not have acted in the rest." if trial.replayed else "."
+        )
+    return total + ("." if trial.complete else ", in what could be checked.")
+
+
+def _episode_lines(trial: Trial) -> Iterator[str]:
+    if count := trial.episode_count:
+        lasting = f", {trial.lasting_episodes:,} of them long enough" * (
+            trial.lasting_episodes < count
+        )
+        yield f"Its condition held in {phrases.plural(count, 'episode')}{lasting}:"
+    for it in trial.episodes:
+        figures = [phrases.plural(round(it.minutes), "minute") + " so far" * (it.end_us is None)]
+        if it.peak is not None:
+            figures.append(f"peak {phrases.rounded(it.peak)} {it.unit}".rstrip())
+        figures += [phrases.plural(it.gaps, "gap")] * (it.gaps > 0)
+        figures += ["unconfirmed"] * (not it.confirmed) if it.lasted else ["too short"]
+        yield f"  {_stretch(it)}: {', '.join(figures)}"
+    if count > len(trial.episodes):
+        yield f"  ... and {count - len(trial.episodes):,} more; see --limit."
+    if trial.not_checked:
+        yield "Not checked for episodes:"
+        yield from (f"  {_stretch(it)}: {it.reason}" for it in trial.not_checked)
+
+
+def _stretch(it: TrialEpisode | UncheckedStretch) -> str:
+    end = "" if it.end_us is None else f" to {phrases.moment(it.end_us)}"
+    return f"{with_own_names(it.twin_id)}, from {phrases.moment(it.start_us)}{end}"
 
 
 def _input_text(each: RuleInput) -> str:

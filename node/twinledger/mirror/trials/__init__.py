@@ -1,6 +1,6 @@
 """Tries a rule on the history of twins, to show what it would have done. Nothing is written.
 
-Read in this order: `answers`, `checking` (a rule's text against its model), `timeline` (one twin's
-transactions), `backtest` (those by the rule, with the ledger's own code), `second_backtest` and
-`clocks` (the same for the second edition), and `replaying`.
+The readings and the scanner are those of `episodes`. Read in this order: `answers`, `checking` (a
+rule's text against its model), `report`, `history` (the readings and episodes of a period), `steps`
+(their order), `judging` (what the rule does at each step), and `replaying`.
 """

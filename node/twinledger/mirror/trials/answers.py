@@ -78,6 +78,42 @@ class TrialOutcome:
 
 
 @dataclass(frozen=True, slots=True)
+class TrialEpisode:
+    """A stretch in which the condition of a `when` held. It may reach beyond the period.
+
+    Attributes:
+        end_us: None while its last value holds.
+        minutes: Its length; without an end, up to its last reading.
+        peak: The worst number in it, in `unit`; None if the condition reads none.
+        gaps: How often it lacks readings, for `gap_minutes` in all.
+        confirmed: Whether readings, and not only a value that holds, span the rule's duration.
+        lasted: Whether `minutes` reaches that duration.
+    """
+
+    twin_id: str
+    start_us: int
+    end_us: int | None
+    minutes: float
+    peak: float | None
+    peak_us: int | None
+    unit: str
+    gaps: int
+    gap_minutes: float
+    confirmed: bool
+    lasted: bool
+
+
+@dataclass(frozen=True, slots=True)
+class UncheckedStretch:
+    """A part of the period in which the condition of a `when` is not known. It may have no end."""
+
+    twin_id: str
+    start_us: int
+    end_us: int | None
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class Trial:
     """The outcomes of a rule in a period, which goes by effective time.
 
@@ -91,13 +127,18 @@ class Trial:
         in_dead_time: How often the condition became true during the dead time.
         count: The number of all outcomes.
         failures: How many of them are failures.
-        outcomes: The first of them, by twin and then as recorded.
+        outcomes: The first of them, by twin and then as they were replayed.
         complete: False if the replay was cut short, or could not judge everything; see `notes`.
         notes: What a reader should know about this replay, in sentences.
         height: The height up to which history was replayed.
-        twins_by_own_times: Under a rule of the second edition, the twins that were replayed as if
-            each reading had been recorded at its own time. The others were as recorded.
-        late_samples: Under such a rule, the samples that were replayed after later ones.
+        twins_by_own_times: The twins that were replayed as if each reading had been recorded at its
+            own time. The others were as recorded.
+        late_samples: Under a rule of the second edition, the samples of those others that were
+            recorded after later ones.
+        episode_count: The number of episodes, which depend on neither way of replaying.
+        lasting_episodes: How many of them have `lasted`.
+        episodes: Some of them, by twin and time. Those that have `lasted` are chosen first.
+        not_checked: The first stretches of which it is not known whether they have episodes.
     """
 
     text: str
@@ -117,3 +158,7 @@ class Trial:
     height: int
     twins_by_own_times: int = 0
     late_samples: int = 0
+    episode_count: int = 0
+    lasting_episodes: int = 0
+    episodes: tuple[TrialEpisode, ...] = ()
+    not_checked: tuple[UncheckedStretch, ...] = ()

@@ -1,59 +1,56 @@
 """Replays the history of a rule's twins, within a limit of work, and reports on it."""
 
-import heapq
-import time
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import cache, partial
-from itertools import groupby
-from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import Row, Select, func, select
+from sqlalchemy import Select, func, select
 
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import rules
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
+from twinledger.mirror.episodes import terms
+from twinledger.mirror.episodes.conditions import Condition
+from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.sources import Inputs, Source, history_of, inputs_of
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.reading.causes.answers import RuleInput
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series.corrections import count_in
-from twinledger.mirror.reading.series.past_values import keys_below, keys_holding, value_at
+from twinledger.mirror.reading.series.past_values import keys_holding, value_at
 from twinledger.mirror.reading.series.samples import span_in
-from twinledger.mirror.reading.sql import bindings, rights
+from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.trials import clocks
+from twinledger.mirror.trials import history
 from twinledger.mirror.trials.answers import Trial, TrialOutcome
-from twinledger.mirror.trials.backtest import Backtest, Judgement, listed_inputs
 from twinledger.mirror.trials.checking import checked
-from twinledger.mirror.trials.report import TARGETS_MAX, Report, sentence
-from twinledger.mirror.trials.second_backtest import EACH_ID, Act, SecondBacktest
-from twinledger.mirror.trials.timeline import TWIN_FIELDS, Timeline, Update, Write, causes_in
+from twinledger.mirror.trials.history import QUERY_WORK, Work
+from twinledger.mirror.trials.judging import EACH_ID, Act, Judge, Subject
+from twinledger.mirror.trials.report import Report, sentence
+from twinledger.mirror.trials.steps import Step, Steps
 from twinledger.proofs.wording.phrases import moment
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.models.records import find_model
-from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import FAMILY, Definition, Second
+from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind
+from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.rules.records import split_version_name
 from twinledger.twins.rules.well_formed import read_definition
 
 WORK_MAX: Final = 4_000_000
 """The work of one trial. A step of an expression is 1."""
-_ROW_WORK: Final = 30
-_TWIN_WORK: Final = 5_000
-_KEY_WORK: Final = 500
-_PARTS_MAX: Final = 32
-"""The properties below one input that are followed, to see whether it was stored in parts."""
+_TWIN_WORK: Final = 4_500
 _SPARE_SECONDS: Final = 3.0
 """A trial on a busy machine ends so long before its query's time limit."""
+_HIDDEN_MAP: Final = "you may not read a map that could hold a value"
 
 
 def try_rule(
@@ -67,8 +64,9 @@ def try_rule(
     limit: int = 100,
     member: str = "",
     as_recorded: bool = False,
+    version: str = "",
 ) -> Trial:
-    """Returns what a rule would have done, had it bound its twins during a period.
+    """Returns what a rule would have done during a period, and its episodes.
 
     Args:
         view: The view.
@@ -76,12 +74,12 @@ def try_rule(
         since_us: The beginning, by the own times of samples and devices, else by block times.
         until_us: The end by the same clock, which is excluded.
         twin_id: If given, only this one of the rule's twins.
-        each_sample: Whether the samples of a batch are replayed one by one; under a rule of the
-            second edition, as if each had been recorded at its own time.
-        limit: The most outcomes to list.
+        each_sample: Whether each reading is replayed as if it had been recorded by itself, at its
+            own time. A `when` of the second edition always is, unless `as_recorded`.
+        limit: The most outcomes to list, and the most episodes.
         member: The member with whose rights the rule would act, if not the reader's.
-        as_recorded: Whether even imported history is replayed by block time. Otherwise it is as
-            with `each_sample`, if the rule reads silence, the time or a related twin.
+        as_recorded: Whether transactions are replayed by block time, even in imported history.
+        version: The rule's name on the ledger, if it has one. Its numbers have the units of then.
 
     Raises:
         LedgerError: INVALID_RULE, TWIN_NOT_FOUND, MODEL_NOT_FOUND or BAD_REQUEST.
@@ -94,14 +92,13 @@ def try_rule(
     result = checked(view, text)
     result.require_valid()
     definition = read_definition(result.definition)
-    period = Period.of(since_us, until_us)
-    report = Report(definition, member or view.reader.member, each_sample, view.history_from)
-    if definition.second is None:
-        replay = _Replay(view, report, period, limit)
-    else:
-        replay = _SecondReplay(view, report, period, limit, definition.second, as_recorded)
+    period = Period(*(min(max(it, 0), END_US) for it in Period.of(since_us, until_us)))
+    added_height = terms.added_height(view, *split_version_name(version)) if version else 0
+    member = member or view.reader.member
+    report = Report(Condition(definition), member, each_sample, limit, view.history_from)
+    replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
     for each in _twin_ids(view, definition, twin_id):
-        if not replay.add_twin(view.twin(each)):
+        if not replay.add_twin(view.twin(each).twin_id):
             break
     return report.trial(print_rule(result.definition), since_us, until_us, view.height)
 
@@ -132,304 +129,182 @@ def _twin_ids(view: View, definition: Definition, only: str | None) -> Sequence[
 
 
 class _Replay:
-    """One trial while it runs. By itself, it is one of a rule of the first edition."""
-
-    def __init__(self, view: View, report: Report, period: Period, limit: int) -> None:
-        self.report = report
-        self.counts = report.counts
-        self._view = view
-        self._definition = report.definition
-        self._period = period
-        self._limit = limit
-        self._limits = load_consortium(view.state).limits
-        self._find_model = cache(partial(find_model, view.state))
-        self._definition_of = rules.definitions(view)
-        self._deadline = view.connection.get_execution_options().get("deadline") or INT_MAX
-
-    def add_twin(self, twin: TwinRecord) -> bool:
-        """Replays a twin. Returns False if the work ran out."""
-        self.counts.work += _TWIN_WORK
-        if self._is_spent():
-            self.report.cut_at = f"before {twin.twin_id}"
-        else:
-            self._add_twin(twin)
-        return not self.report.cut_at
-
-    def _add_twin(self, twin: TwinRecord) -> None:
-        view, twin_id, paths = self._view, twin.twin_id, self._definition.paths
-        if (keys := self._keys(twin_id, paths)) is None:
-            self.report.hidden += 1
-            return
-        if self._private(twin_id, keys):
-            self.report.blind += 1
-            return
-        self.report.twins += 1
-        self.report.closed_to_rule += not self._rule_reads(twin, paths)
-        self.report.corrections += sum(count_in(view, twin_id, key, self._period) for key in keys)
-        timeline = Timeline(view, twin_id, keys, view.visibility.reads_all_of(twin_id))
-        if versions := timeline.versions(self._period):
-            self._replay(timeline, versions)
-
-    def _keys(self, twin_id: TwinId, paths: Sequence[str]) -> list[str] | None:
-        """Returns the properties and series to follow; None if the reader may not read a path."""
-        reads = partial(self._view.visibility.reads, twin_id)
-        if not all(map(reads, paths)):
-            return None
-        keys = [*filter(reads, sorted({*keys_holding(paths), *self._parts(twin_id, paths)}))]
-        self.counts.work += _KEY_WORK * len(keys)
-        return keys
-
-    def _private(self, twin_id: str, keys: Iterable[str]) -> list[Bound]:
-        """Returns the private series among some keys, unless the period has only public samples."""
-        view, period = self._view, self._period
-        return [
-            each
-            for each in filter(None, (bindings.find(view, twin_id, key) for key in keys))
-            if gaps.of_series(view, each, period)
-            or fleet.sums(view, [each], period)
-            or not span_in(view, twin_id, each.key, period)
-        ]
-
-    def _parts(self, twin_id: str, paths: Sequence[str]) -> Iterator[str]:
-        """Yields the properties below the rule's inputs, which make reading those an error."""
-        for path in paths:
-            if not is_series(path) and not self._is_spent():
-                parts = keys_below(self._view, twin_id, path, _PARTS_MAX)
-                self.counts.work += _KEY_WORK * len(parts)
-                yield from parts
-
-    def _replay(self, timeline: Timeline, versions: range) -> None:
-        view, twin_id = self._view, timeline.twin_id
-        related = cache(partial(_only_target, view, twin_id))
-        backtest = Backtest(
-            *(self._definition, twin_id, self._period, self._limits, self.counts),
-            *(self._find_model, related),
-        )
-        derived = [p for p in [self._definition.path] if p and view.visibility.reads(twin_id, p)]
-        for key in (*TWIN_FIELDS, *timeline.keys, *derived):
-            value, _, time_us = value_at(view, twin_id, key, versions.start - 1, corrected=True)
-            backtest.take([Write(key, value, time_us)])
-        rows_max = max(0, WORK_MAX - self.counts.work) // _ROW_WORK
-        ended = True
-        for transaction in timeline.transactions(versions, rows_max):
-            if not (ended := self._judge_transaction(backtest, transaction)):
-                break
-        self.counts.work += _ROW_WORK * timeline.rows_read
-        if timeline.cut_short or not ended:
-            reached = f", after {moment(backtest.time_us)}" if backtest.time_us else ""
-            self.report.cut_at = f"in {twin_id}{reached}"
-
-    def _judge_transaction(self, backtest: Backtest, transaction: list[Update]) -> bool:
-        """Judges a transaction, or each of its samples. Returns False if the work ran out."""
-        first = causes_in(transaction, self._definition_of)
-        if first and not self._judge_cause(backtest, transaction[:first]):
-            return False
-        if first < len(transaction):
-            backtest.take([write for update in transaction[first:] for write in update.writes])
-        return True
-
-    def _judge_cause(self, backtest: Backtest, updates: list[Update]) -> bool:
-        writes, row = [write for update in updates for write in update.writes], updates[-1].row
-        for step in _by_sample(writes) if self.report.each_sample else [writes]:
-            if self._is_spent():
-                return False
-            samples = [write for write in step if is_series(write.key)]
-            time_us = max([each.time_us for each in samples or step], default=row.time_us)
-            replayed = self.counts.replayed
-            if (judgement := backtest.judge(step, time_us, row.block_time_us)) is not None:
-                self._add_outcome(backtest, judgement, row)
-            if len(samples) > 1 and self.counts.replayed > replayed and not self.report.each_sample:
-                self.report.unseen_samples += len(samples) - len({each.key for each in samples})
-        return True
-
-    def _counts_and_lists(self, judgement: Judgement) -> bool:
-        """Counts an outcome, and returns whether the list has room for it."""
-        self.report.count += 1
-        self.report.failures += bool(judgement.reason)
-        has_room = len(self.report.outcomes) < self._limit
-        self.counts.work += _KEY_WORK * has_room
-        return has_room
-
-    def _transaction_id(self, update: Row[Any]) -> bytes:
-        query = select(schema.transactions.c.transaction_id).filter_by(
-            height=update.height, transaction_index=update.transaction_index
-        )
-        return bytes.fromhex(self._view.scalar(query))
-
-    def _add_outcome(self, backtest: Backtest, judgement: Judgement, update: Row[Any]) -> None:
-        if not self._counts_and_lists(judgement):
-            return
-        sentences = [sentence(each) for each in judgement.operations]
-        self.report.outcomes.append(
-            TrialOutcome(
-                verdict=judgement.verdict,
-                twin_id=backtest.twin_id,
-                time_us=backtest.time_us,
-                block_time_us=update.block_time_us,
-                height=update.height,
-                transaction_id=self._transaction_id(update),
-                version=update.version,
-                sentences=tuple(filter(None, (judgement.reason, *sentences))),
-                inputs=backtest.inputs(),
-            )
-        )
-
-    def _is_spent(self) -> bool:
-        return self.counts.work > WORK_MAX or time.monotonic() > self._deadline - _SPARE_SECONDS
-
-    def _rule_reads(self, twin: TwinRecord, paths: Sequence[str]) -> bool:
-        """Returns whether the rule could read some paths now."""
-        author = acting_identity(f"{self.report.member}/{self._definition.name}@1")
-        access = self._view.visibility.access(twin)
-        return all(access.decide(author, Permission.READ, path).allowed for path in paths)
-
-
-class _SecondReplay(_Replay):
-    """A trial of a rule of the second edition."""
+    """One trial while it runs."""
 
     def __init__(
-        self,
-        view: View,
-        report: Report,
-        period: Period,
-        limit: int,
-        second: Second,
-        as_recorded: bool,
+        self, view: View, report: Report, period: Period, added_height: int, *, as_recorded: bool
     ) -> None:
-        super().__init__(view, report, period, limit)
-        self._second = second
-        self._as_recorded = as_recorded
-        self._models = _models(view, report.definition)
-        needs_clock = second.silent or second.relationships or self._definition.expression.reads_now
-        self._looks_for_imports = bool(needs_clock) and not as_recorded
-        self._related_paths = defaultdict[str, list[str]](list)
-        for each in report.definition.paths:
-            if each.startswith(RELATED):
-                name, path = related_path(each)
-                self._related_paths[name].append(path)
+        self._view, self._report, self._period = view, report, period
+        self._added_height, self._as_recorded = added_height, as_recorded
+        self._condition, self._rule = report.condition, report.condition.rule
+        deadline_s = view.connection.get_execution_options().get("deadline") or INT_MAX
+        self._work = Work(WORK_MAX, deadline_s - _SPARE_SECONDS)
+        self._limits, self._models = load_consortium(view.state).limits, _models(view, self._rule)
+        self._related = [it for it in self._rule.paths if it.startswith(RELATED)]
+        self._paths = [*self._rule.watched_paths, *self._related]
 
-    def _add_twin(self, twin: TwinRecord) -> None:
-        view, report, period = self._view, self.report, self._period
-        if not (timelines := self._timelines(twin.twin_id)):
+    def add_twin(self, twin_id: str) -> bool:
+        """Replays a twin. Returns False if the work ran out."""
+        self._work.left -= _TWIN_WORK
+        if self._work.is_spent:
+            self._report.cut_at = f"before {twin_id}"
+        elif inputs := self._inputs(twin_id, self._paths):
+            self._add_twin(twin_id, inputs)
+        else:
+            self._report.hidden += 1
+        return not self._report.cut_at
+
+    def _inputs(self, twin_id: str, paths: Sequence[str]) -> Inputs | None:
+        """Returns a twin's inputs for the reader; None if one of the paths is hidden."""
+
+        def reads(twin_id: str, key: str) -> bool:
+            return self._view.visibility.reads(TwinId(twin_id), key)
+
+        related = [related_path(it) for it in paths if it.startswith(RELATED)]
+        own = [*own_paths(paths), *(RELATIONSHIP_PREFIX + name for name, _ in related)]
+        if not all(reads(twin_id, it) for it in own):
+            return None
+        inputs = inputs_of(self._view, self._condition, twin_id, self._added_height, paths)
+        self._work.left -= QUERY_WORK * len(inputs.sources)
+        wanted = {*own, *(path for _, path in related)}
+        sources, holders = [], keys_holding(wanted)
+        for it in inputs.sources:
+            if reads(it.twin_id, it.key):
+                sources.append(it)
+            elif it.key.startswith(RELATIONSHIP_PREFIX) or (" " in it.column and it.key in wanted):
+                return None
+            elif it.key in holders:  # it has no twin, so nothing is loaded
+                sources.append(Source(it.column, "", it.key, lost=((0, END_US, _HIDDEN_MAP),)))
+        return replace(inputs, sources=sources)
+
+    def _add_twin(self, twin_id: str, inputs: Inputs) -> None:
+        view, report, period = self._view, self._report, self._period
+        private = [it.bound for it in inputs.sources if it.bound and self._is_private(it.bound)]
+        if any(self._as_recorded or gaps.is_closed(view, it, period) for it in private):
+            report.blind, report.blind_notes = report.blind + 1, gaps.extra_warnings(view)
             return
-        private = [it for each in timelines for it in self._private(each.twin_id, each.keys)]
-        if any(self._as_recorded or gaps.is_closed(view, each, period) for each in private):
-            report.blind_notes = gaps.extra_warnings(view)
-            report.blind += 1
-            return
+        report.twins += 1
         report.private += bool(private)
         report.lacking += bool(gaps.of_fleet(view, private, period))
-        report.twins += 1
-        own, rows_max = timelines[0], self._work_left() // _ROW_WORK
-        is_imported = self._looks_for_imports and clocks.is_imported(own, period.from_us)
-        if report.each_sample or is_imported or private:
-            report.by_own_times += 1
-            report.corrections += sum(count_in(view, own.twin_id, it, period) for it in own.keys)
-            course = clocks.by_readings(timelines, period, rows_max // 3)  # each is a step
-        else:
-            course = clocks.by_ledger(
-                timelines, self._second, period, rows_max, self._definition_of
-            )
-        self.counts.work += _ROW_WORK * sum(each.rows_read for each in timelines)
-        self._follow(own.twin_id, course)
-
-    def _timelines(self, twin_id: TwinId) -> list[Timeline]:
-        """Returns the twin's timeline and those of its targets; none if it must be left out."""
-        view, visibility = self._view, self._view.visibility
-        links, paths_of = list[str](), defaultdict[TwinId, list[str]](list)
-        paths_of[twin_id] += [*own_paths(self._definition.paths), *self._second.silent]
-        for name, paths in self._related_paths.items():
-            keys = keys_below(view, twin_id, RELATIONSHIP_PREFIX + name, TARGETS_MAX + 1)
-            self.counts.work += _KEY_WORK * (1 + len(keys))
-            keys = [each for each in keys if visibility.reads(twin_id, each)]
-            if len(keys) > TARGETS_MAX:
-                self.report.often_related += 1
-                return []
-            links += keys
-            for key in keys:
-                paths_of[TwinId(key.split("/", 2)[2])] += paths
-        timelines = []
-        for each, paths in paths_of.items():
-            if (followed := self._keys(each, paths)) is None:
-                self.report.hidden += 1
-                return []
-            is_own = each == twin_id
-            followed += [*links, "retired"] if is_own else []
-            every_update = is_own and visibility.reads_all_of(each)
-            timelines.append(Timeline(view, each, followed, every_update, with_corrections=True))
-            self.counts.work += 0 if is_own else _TWIN_WORK
-        targets = [each for each in paths_of if each != twin_id]
-        is_open = all(self._rule_reads(view.twin(it), paths_of[it]) for it in targets)
-        self.report.closed_to_rule += not is_open
-        return timelines
-
-    def _follow(self, twin_id: str, course: clocks.Course) -> None:
-        backtest = SecondBacktest(
-            *(self._definition, self._second, twin_id, self._period, self._limits, self.counts),
-            *(self._models, self._find_model, cache(partial(_only_target, self._view, twin_id))),
-            self._work_left,
+        report.closed_to_rule += not self._rule_reads(twin_id, inputs)
+        if self._rule.kind is RuleKind.WHEN:
+            self._add_episodes(twin_id, inputs)
+        steps = Steps(view, twin_id, inputs, period, self._work)
+        by_own_times = bool(private) or self._goes_by_own_times(steps)
+        is_raw = self._as_recorded and self._rule.second is not None
+        ordered = steps.by_own_times() if by_own_times else steps.as_recorded(is_raw=is_raw)
+        corrections = sum(count_in(view, it.twin_id, it.key, period) for it in inputs.sources)
+        report.corrections += 0 if is_raw else corrections
+        report.ignored_corrections += corrections if is_raw else 0
+        report.by_own_times += by_own_times
+        report.unseen_samples += steps.unseen if self._rule.second is None else 0
+        report.late_samples += steps.late
+        ordered = [it for it in ordered if it.now_us <= inputs.end_us]
+        judge = self._judge(twin_id, ordered, steps.end_us, by_own_times=by_own_times)
+        reached_us = judge.follow(
+            ordered, min(steps.end_us, view.visibility.time_us, inputs.end_us)
         )
-        backtest.take(course.first)
-        if course.begin_us is not None:
-            self._add_acts(twin_id, backtest.trigger(course.begin_us))
-        reached_us = 0
-        for step in course.steps:
-            self._add_acts(twin_id, backtest.judge(step))
-            if backtest.is_spent:
-                break
-            reached_us = step.time_us or reached_us
-        if not course.cut_short:
-            self._add_acts(twin_id, backtest.wait(course.end_us))
-        if course.cut_short or backtest.is_spent:
-            reached = f", after {moment(reached_us)}" if reached_us else ""
-            self.report.cut_at = f"in {twin_id}{reached}"
+        if reached_us is not None or steps.end_us < period.to_us:
+            reached_us = steps.end_us - 1 if reached_us is None else reached_us
+            after = f", after {moment(reached_us)}" if reached_us > period.from_us else ""
+            report.cut_at = f"in {twin_id}{after}"
 
-    def _work_left(self) -> int:
-        return 0 if self._is_spent() else WORK_MAX - self.counts.work
+    def _is_private(self, series: Bound) -> bool:
+        """Returns whether a bound series has more in the period than public samples."""
+        view, period = self._view, self._period
+        if gaps.of_series(view, series, period) or fleet.sums(view, [series], period):
+            return True
+        return not span_in(view, series.twin_id, series.key, period)
 
-    def _add_acts(self, twin_id: str, acts: Iterable[Act]) -> None:
-        for act in acts:
-            if self._counts_and_lists(act.judgement):
-                self.report.outcomes.append(self._outcome(twin_id, act))
+    def _rule_reads(self, twin_id: str, inputs: Inputs) -> bool:
+        """Returns whether the rule could read its inputs now. The second edition reads its twin."""
+        view, author = self._view, acting_identity(f"{self._report.member}/{self._rule.name}@1")
+        wanted = [(twin_id, it) for it in self._rule.paths] if self._rule.second is None else []
+        paths = {related_path(it)[1] for it in self._related}
+        others = (it for it in inputs.sources if it.twin_id not in ("", twin_id))
+        wanted += [(it.twin_id, it.key) for it in others if it.key in paths]
+        return all(
+            view.visibility.access(view.twin(it)).decide(author, Permission.READ, path).allowed
+            for it, path in wanted
+        )
+
+    def _goes_by_own_times(self, steps: Steps) -> bool:
+        """The first edition, a `require` and a `derive` are about transactions."""
+        if self._report.each_sample or self._as_recorded or self._rule.second is None:
+            return self._report.each_sample
+        needs_clock = self._condition.reads_now or bool(self._related)
+        return self._rule.kind is RuleKind.WHEN or (needs_clock and steps.is_imported())
+
+    def _add_episodes(self, twin_id: str, inputs: Inputs) -> None:
+        """They get half of the work, and only the condition's inputs: others would be readings."""
+        condition, share = self._condition, Work(self._work.left // 2, self._work.deadline_s)
+        if {*self._paths} != {*condition.paths}:
+            inputs = self._inputs(twin_id, condition.paths) or inputs
+        self._work.left -= share.left
+        every, is_whole = history.episodes(self._view, inputs, self._period, share)
+        self._work.left += share.left
+        self._report.cut_episodes += not is_whole
+        path = condition.peak_path
+        key = related_path(path)[1] if path.startswith(RELATED) else path
+        unit = next((it.unit for it in inputs.sources if it.key == key), "")
+        self._report.add_episodes(twin_id, unit, every, self._period)
+
+    def _judge(self, twin_id: str, steps: list[Step], end_us: int, *, by_own_times: bool) -> Judge:
+        view, path, from_us = self._view, self._rule.path, self._period.from_us
+        models = () if by_own_times or self._models is None else history_of(view, twin_id, "model")
+        heights = (it[1] for it in models if it[2] in (self._models or ()))
+        subject = Subject(
+            *(twin_id, Period(from_us, end_us), next(heights, 0), not by_own_times),
+            *(cache(partial(_only_target, view, twin_id)), self._limits, self._report.counts),
+            *(self._work, partial(self._add_act, twin_id)),
+        )
+        derived: object = MISSING
+        if path and view.visibility.reads(TwinId(twin_id), path):
+            updates = (it.update for it in steps if it.update and it.time_us >= from_us)
+            version = min((it.version for it in updates), default=0)
+            derived = value_at(view, twin_id, path, max(version - 1, 0)).value
+        return Judge(self._condition, subject, derived)
+
+    def _add_act(self, twin_id: str, act: Act) -> None:
+        report = self._report
+        report.count += 1
+        report.failures += bool(act.reason)
+        if len(report.outcomes) < report.limit:
+            self._work.left -= QUERY_WORK
+            for _, before, after in act.inputs:
+                self._work.charge_for(before)
+                self._work.charge_for(after)
+            report.outcomes.append(self._outcome(twin_id, act))
 
     def _outcome(self, twin_id: str, act: Act) -> TrialOutcome:
-        judgement, count, action = act.judgement, 0, self._definition.fan_out
-        sentences = [judgement.reason, *map(sentence, judgement.operations)]
-        if act.silent_since_us:
-            sentences.insert(0, f"nothing was written since {moment(act.silent_since_us)}")
+        view, update, count, action = self._view, act.step.update, 0, self._rule.fan_out
+        sentences = [act.reason, *map(sentence, act.operations)]
+        if self._condition.silent and act.written_us:
+            sentences.insert(0, f"nothing was written since {moment(act.written_us)}")
         if action is not None and act.each:
-            links = _targets(self._view, twin_id, action.relationship).subquery()
-            count = self._view.scalar(select(func.count()).select_from(links))
-            self.counts.work += count
+            links = _targets(view, twin_id, action.relationship).subquery()
+            count = view.scalar(select(func.count()).select_from(links))
+            self._work.left -= count
             targets = f"for each {EACH_ID} of the {count:,} related by {action.relationship}"
             sentences += [f"{targets}: {sentence(each)}" for each in act.each]
-        query = select(schema.updates).filter_by(twin_id=twin_id, version=act.version)
-        update = self._view.row(query) if act.version > 0 else None
+        transaction_id = ""
+        if update and update.version:
+            query = select(schema.transactions.c.transaction_id)
+            position = {"height": update.height, "transaction_index": update.transaction_index}
+            transaction_id = view.scalar(query.filter_by(**position)) or ""
         return TrialOutcome(
-            verdict=judgement.verdict,
+            verdict=act.verdict,
             twin_id=twin_id,
             time_us=act.time_us,
-            block_time_us=update.block_time_us if update else act.now_us,
-            height=update.height if update else max(-act.version, 0),
-            transaction_id=self._transaction_id(update) if update else b"",
-            version=max(act.version, 0),
+            block_time_us=update.block_time_us if update else act.step.now_us,
+            height=update.height if update else 0,
+            transaction_id=bytes.fromhex(transaction_id),
+            version=update.version if update else 0,
             sentences=tuple(filter(None, sentences)),
-            inputs=listed_inputs(act.inputs, self.counts),
-            triggered=update is None and act.version >= 0,
+            inputs=tuple(RuleInput.of(*it) for it in act.inputs),
+            triggered=update is None,
             related_twins=count,
         )
-
-
-def _by_sample(writes: Sequence[Write]) -> Iterator[list[Write]]:
-    """Yields a transaction's other writes, then its samples; those with one time stay together."""
-    by_series: defaultdict[str, list[Write]] = defaultdict(list)
-    for write in writes:
-        by_series[write.key if is_series(write.key) else ""].append(write)
-    others, time_of = by_series.pop("", []), attrgetter("time_us")
-    if others or not by_series:
-        yield others
-    for _, samples in groupby(heapq.merge(*by_series.values(), key=time_of), time_of):
-        yield [*samples]
 
 
 def _targets(view: View, twin_id: str, name: str) -> Select[Any]:

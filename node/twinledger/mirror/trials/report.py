@@ -1,22 +1,45 @@
 """Collects the outcomes of a trial, and says in sentences what was replayed and what was not."""
 
-from collections.abc import Iterator
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.reading.causes.readings import input_paths
-from twinledger.mirror.trials.answers import Trial, TrialOutcome
-from twinledger.mirror.trials.backtest import Counts
+from twinledger.mirror.episodes.conditions import Condition, is_sampled
+from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.sources import PRUNED
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.trials.answers import Trial, TrialEpisode, TrialOutcome, UncheckedStretch
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import moment, plural
-from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, Second
+from twinledger.twins.rules.definitions import ActionKind, RuleKind, Second
 from twinledger.v1.operation_pb2 import Operation
 
-TARGETS_MAX: Final = 32
-"""The twins whose values are followed for one relationship, over its whole history."""
-_PATHS_LENGTH_MAX: Final = 300
+_LIST_LENGTH_MAX: Final = 300
+_NAMED_MAX: Final = 3
+
+
+@dataclass(slots=True)
+class Counts:
+    """The figures of a trial, to which the judges of all its twins add.
+
+    Attributes:
+        held_back: The twins and times of the last few firings that fell into the dead time.
+        stayed_true: How often the condition of a `when` was true, and had been so before.
+        valued: The paths that had a value after some transaction.
+        unchecked: Why some steps or stretches could not be judged.
+    """
+
+    replayed: int = 0
+    in_dead_time: int = 0
+    held_back: deque[tuple[str, int]] = field(default_factory=lambda: deque(maxlen=_NAMED_MAX))
+    stayed_true: int = 0
+    valued: set[str] = field(default_factory=set)
+    unchecked: set[str] = field(default_factory=set)
 
 
 @dataclass(slots=True)
@@ -25,43 +48,74 @@ class Report:
 
     Attributes:
         member: The member with whose rights the rule would act.
-        by_own_times: The twins that were replayed by the readings' clock.
+        limit: The length of each list.
+        episodes: The first of them, by whether they have lasted.
+        totals: The twins whose episodes add up to the duration of `in total`, and when they do.
+        corrections: Those that the replay takes. It leaves out the `ignored_corrections`.
         hidden: The twins whose inputs the reader may not read.
         closed_to_rule: Those whose inputs the rule could not read.
-        often_related: Those that have had more than `TARGETS_MAX` targets of one relationship.
-        private: Those with a private input, which were replayed as if the rule could see it.
+        private: Those with a private input, which were replayed as if the ledger could see it.
         blind: Those with a private input that were left out.
         lacking: Those of `private` whose samples have gaps.
         blind_notes: Why the mirror has none of their samples, if that is its own lack.
+        cut_episodes: The twins that have more episodes than there was work for.
         cut_at: Where the work ran out; empty if it did not.
     """
 
-    definition: Definition
+    condition: Condition
     member: str
     each_sample: bool
+    limit: int
     history_from: int
     counts: Counts = field(default_factory=Counts)
     outcomes: list[TrialOutcome] = field(default_factory=list)
+    episodes: dict[bool, list[TrialEpisode]] = field(default_factory=lambda: {False: [], True: []})
+    episode_counts: Counter[bool] = field(default_factory=Counter)
+    not_checked: list[UncheckedStretch] = field(default_factory=list)
+    totals: list[tuple[str, int]] = field(default_factory=list)
     twins: int = 0
     by_own_times: int = 0
     count: int = 0
     failures: int = 0
     unseen_samples: int = 0
+    late_samples: int = 0
     corrections: int = 0
+    ignored_corrections: int = 0
     hidden: int = 0
     closed_to_rule: int = 0
-    often_related: int = 0
     private: int = 0
     blind: int = 0
     lacking: int = 0
     blind_notes: tuple[str, ...] = ()
+    cut_episodes: int = 0
     cut_at: str = ""
+
+    def add_episodes(
+        self, twin_id: str, unit: str, every: Sequence[Episode], period: Period
+    ) -> None:
+        """Takes a twin's episodes, and the stretches that were not checked."""
+        left_us = self.condition.duration_us if self.condition.in_total else 0
+        for it in every:
+            if it.state != State.HELD:
+                self.counts.unchecked.update([it.reason] * (it.state == State.UNKNOWN))
+                start_us, end_us = max(it.start_us, period.from_us), min(it.to_us, period.to_us)
+                end = end_us if end_us < END_US else None
+                if len(self.not_checked) < self.limit:
+                    self.not_checked.append(UncheckedStretch(twin_id, start_us, end, it.reason))
+                continue
+            if 0 < left_us <= it.held_us:
+                self.totals.append((twin_id, it.start_us + left_us))
+            left_us -= it.held_us
+            self.episode_counts[it.lasted] += 1
+            if len(self.episodes[it.lasted]) < self.limit:
+                self.episodes[it.lasted].append(_listed(twin_id, unit, it))
 
     def trial(self, text: str, since_us: int, until_us: int | None, height: int) -> Trial:
         """Returns the answer for a rule's text and period."""
+        episodes = (self.episodes[True] + self.episodes[False])[: self.limit]
         return Trial(
             text=text,
-            kind=self.definition.kind.value,
+            kind=self.condition.rule.kind.value,
             since_us=since_us,
             until_us=until_us,
             each_sample=self.each_sample,
@@ -76,28 +130,33 @@ class Report:
             notes=(*self.remarks(), *self.gaps()),
             height=height,
             twins_by_own_times=self.by_own_times,
-            late_samples=self.counts.late,
+            late_samples=self.late_samples,
+            episode_count=self.episode_counts.total(),
+            lasting_episodes=self.episode_counts[True],
+            episodes=tuple(sorted(episodes, key=attrgetter("twin_id", "start_us"))),
+            not_checked=tuple(self.not_checked),
         )
 
     def remarks(self) -> Iterator[str]:
         """Yields the sentences that say what was replayed, and how."""
         replayed, twins = self.counts.replayed, plural(self.twins, "twin")
-        how = "each sample as a transaction of its own" if self.each_sample else "as recorded"
-        if self.by_own_times:
-            how = "each reading as if it had been recorded at its own time"
+        how = "each sample as if it had been recorded by itself, at its own time"
+        how = how if self.by_own_times or self.each_sample else "as recorded"
         if 0 < self.by_own_times < self.twins:
             how = f"{self.by_own_times:,} with {how}, and the others as recorded"
         yield f"Replayed {plural(replayed, 'transaction')} of {twins}, {how}."
         yield "The period goes by the readings' own times, not by when they were recorded."
+        yield from self._totals()
         if self.private:
+            alarms = " Their readers would get its alarms." * bool(self.condition.names)
             yield (
-                "Rules cannot see private samples, so on the ledger this one would NOT act on those"
-                f" of {plural(self.private, 'twin')}. The replay takes them as if they were public."
+                "The ledger cannot see private samples, so there this rule would NOT act on those"
+                f" of {plural(self.private, 'twin')}. The replay takes them as public.{alarms}"
             )
         if self.unseen_samples:
             yield (
-                "A rule of the first edition reads only the latest sample of a batch, so it would"
-                f" never have seen {plural(self.unseen_samples, 'sample')}. Each can be replayed by"
+                "A rule of the first edition reads only a series' latest sample, so it would never"
+                f" have seen {plural(self.unseen_samples, 'sample')}. Each can be replayed by"
                 " itself."
             )
         if self.corrections:
@@ -105,19 +164,31 @@ class Report:
                 f"The samples include {plural(self.corrections, 'correction')}. The replay takes"
                 " each as if it had been recorded right, and leaves out those that were withdrawn."
             )
-        if self.definition.second is not None and self.twins:
-            yield from self._clocks(self.definition.second)
-            yield from self._assumptions(self.definition.second)
+        if self.ignored_corrections:
+            ignored = plural(self.ignored_corrections, "correction")
+            yield f"The replay leaves out {ignored}, which the ledger would have judged too."
+        if (second := self.condition.rule.second) is not None and self.twins:
+            yield from self._clocks(second)
+            yield from self._assumptions(second)
         yield from self._reasons_for_silence()
         if self.closed_to_rule:
-            inputs = "related values" if self.definition.second else "inputs"
+            inputs = "related values" if self.condition.rule.second else "inputs"
             yield (
                 f"A rule of {self.member} may not read its {inputs} on"
                 f" {plural(self.closed_to_rule, 'twin')}. The replay assumes that it may."
             )
 
+    def _totals(self) -> Iterator[str]:
+        if self.totals:
+            times = "; ".join(f"{moment(us)}, {twin}" for twin, us in self.totals[:_NAMED_MAX])
+            some = ", among them" if len(self.totals) > _NAMED_MAX else ":"
+            twins = plural(len(self.totals), "twin")
+            yield f"The episodes add up to the rule's total on {twins}{some} {times}."
+        elif self.condition.in_total:
+            yield "The episodes that were checked add up to the rule's total on no twin."
+
     def _clocks(self, second: Second) -> Iterator[str]:
-        reads_now = self.definition.expression.reads_now
+        reads_now = self.condition.reads_now
         measured = " and ".join(["silence"] * bool(second.silent) + ["`now`"] * reads_now)
         if measured and self.by_own_times:
             yield (
@@ -128,19 +199,16 @@ class Report:
         if measured and self.by_own_times < self.twins:
             others = " for the other twins" if self.by_own_times else ""
             yield f"Clock{others}: block time, by which the ledger measures {measured}."
-        if self.by_own_times:
+        if self.by_own_times and not all(map(is_sampled, self.condition.paths)):
+            yield "Readings that are older than their twin get the first value of each property."
+        if self.late_samples:
             yield (
-                "In imported history, the first value of a property or relationship counts from"
-                " the first reading on, unless it states a time."
-            )
-        if self.counts.late:
-            yield (
-                f"{plural(self.counts.late, 'sample was', 'samples were')} recorded after later"
-                " ones. The ledger judges those apart from the samples around them."
+                f"{plural(self.late_samples, 'sample was', 'samples were')} recorded after later"
+                " ones. The replay puts those among the others, but the ledger judges them apart."
             )
 
     def _assumptions(self, second: Second) -> Iterator[str]:
-        rule = self.definition
+        rule = self.condition.rule
         if second.is_timed:
             yield (
                 "It assumes that the rule was accepted when the period began, and that a mirror"
@@ -148,8 +216,6 @@ class Report:
             )
         if rule.kind is RuleKind.DERIVE and second.terms.binds:
             yield "It assumes that no later rule derives the same property, which makes this fail."
-        if rule.kind is RuleKind.WHEN and self.by_own_times and not second.is_timed:
-            yield "Values that rules set count as readings here. On the ledger they fire no rule."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:
             yield "Of each rejected transaction, it names the first sample that breaks the rule."
         if any(each.relationship and each.kind is not ActionKind.CREATE for each in rule.actions):
@@ -158,9 +224,9 @@ class Report:
     def _reasons_for_silence(self) -> Iterator[str]:
         """Yields the sentences that say why the rule would not have acted more often."""
         counts = self.counts
-        absent = sorted(set(input_paths(self.definition)) - counts.valued)
+        absent = sorted(set(self.condition.paths) - counts.valued)
         if absent and counts.replayed:
-            yield f"There was never a value at {shortened(', '.join(absent), _PATHS_LENGTH_MAX)}."
+            yield f"There was never a value at {shortened(', '.join(absent), _LIST_LENGTH_MAX)}."
         if counts.stayed_true:
             stayed = plural(counts.stayed_true, "transaction")
             yield f"The condition was true already before {stayed}, which fires nothing."
@@ -173,25 +239,40 @@ class Report:
     def gaps(self) -> Iterator[str]:
         """Yields a sentence for each part of the period that was not judged."""
         if self.hidden:
-            yield f"Left out {plural(self.hidden, 'twin')} whose inputs you may not read."
+            yield f"Not checked: {plural(self.hidden, 'twin')} whose inputs you may not read."
         if self.blind:
             yield (
-                f"Left out {plural(self.blind, 'twin')} with a private series among the inputs."
-                " Rules cannot see private samples."
+                f"Not checked: {plural(self.blind, 'twin')} with a private series among the inputs."
+                " Only its readers can try a rule on it, and not as recorded."
             )
             yield from self.blind_notes
         if self.lacking:
             yield f"The private samples of {plural(self.lacking, 'twin')} have gaps in this period."
-        if self.often_related:
-            twins = plural(self.often_related, "twin")
-            yield f"Left out {twins} with over {TARGETS_MAX} targets of a relationship over time."
         if self.history_from > 1:
             yield f"The mirror lacks the history before block {self.history_from:,}."
-        if self.counts.undecided:
-            undecided = plural(self.counts.undecided, "transaction")
-            yield f"Left out {undecided} with a value that is pruned or too large."
+        if reasons := sorted(self.counts.unchecked - {PRUNED}):
+            yield f"Some of it was not checked: {shortened('; '.join(reasons), _LIST_LENGTH_MAX)}."
+        if self.cut_episodes:
+            twins = plural(self.cut_episodes, "twin")
+            yield f"Not all episodes of {twins} were checked: choose a shorter period, or one twin."
         if self.cut_at:
             yield f"Cut short {self.cut_at}: choose a shorter period, or one twin."
+
+
+def _listed(twin_id: str, unit: str, it: Episode) -> TrialEpisode:
+    return TrialEpisode(
+        twin_id=twin_id,
+        start_us=it.start_us,
+        end_us=it.end_us,
+        minutes=it.held_us / MINUTE_US,
+        peak=it.peak,
+        peak_us=it.peak_us,
+        unit=unit,
+        gaps=it.gaps,
+        gap_minutes=it.gap_us / MINUTE_US,
+        confirmed=it.confirmed,
+        lasted=it.lasted,
+    )
 
 
 def sentence(planned: Operation) -> str:

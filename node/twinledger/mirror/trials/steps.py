@@ -13,7 +13,6 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import select
 
-from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.mirror.database import schema
@@ -37,6 +36,7 @@ from twinledger.twins.rules.evaluating import MISSING
 _VERSIONS_AT_ONCE: Final = 900
 _DELAY_US: Final = HOUR_US
 """History counts as imported if its first sample was recorded so long after its time."""
+_OWN_ORDER: Final = attrgetter("time_us", "update.is_effect")
 _UPDATES: Final = schema.updates.c
 _UPDATE: Final = select(
     *(_UPDATES.height, _UPDATES.transaction_index, _UPDATES.authors),
@@ -57,6 +57,11 @@ class Update(NamedTuple):
     version: int
     block_time_us: int
 
+    @property
+    def position(self) -> tuple[int, int, bool, int]:
+        """Its transaction, whether it comes after the rules have looked, and the block's time."""
+        return self.height, self.transaction_index, self.is_effect, self.block_time_us
+
 
 class Step(NamedTuple):
     """One moment of a replay.
@@ -64,13 +69,14 @@ class Step(NamedTuple):
     Attributes:
         now_us: The time that the rule takes for the block's.
         time_us: The own time of its cause.
+        values: The own time, column and value of each write.
         update: What changed the rule's own twin; None if nothing did.
         is_read: Whether that wrote something which the condition reads.
     """
 
     now_us: int
     time_us: int
-    values: Sequence[tuple[str, object]] = ()
+    values: Sequence[tuple[int, str, object]] = ()
     update: Update | None = None
     is_read: bool = False
 
@@ -98,8 +104,8 @@ class Steps:
 
     Attributes:
         end_us: The end of the period, which is earlier if the work ran out.
-        late: The samples that were recorded after later ones.
-        unseen: Those that `as_recorded` has left out, because the rule reads only the latest.
+        late: The samples that `as_recorded` has put before those that were recorded earlier.
+        unseen: Those that it has left out, because the rule reads only the latest.
     """
 
     def __init__(
@@ -109,63 +115,72 @@ class Steps:
         copies = ([getattr(it, each.name) for each in fields(Source)] for it in inputs.sources)
         self._inputs = replace(inputs, sources=[_Traced(*it) for it in copies])
         self._read = {*keys_holding(inputs.condition.paths)}
+        rule = inputs.condition.rule
+        self._sees_all = rule.second is not None and rule.kind is not RuleKind.DERIVE
         self._definition_of = rules.definitions(view)
         self.end_us, self.late, self.unseen = period.to_us, 0, 0
 
     def by_own_times(self) -> list[Step]:
         """Returns a step for each time. What rules set follows its cause."""
         writes, marks, _ = self._load(self._inputs, self._period.to_us)
-        firsts = [it for it in marks if type(it[2]) is Written]
-        marks = [it for it in marks if not _is_first_value(it)]
-        if writes and writes[0].time_us < self._inputs.created_us:
-            marks += [(writes[0].time_us, *it[1:]) for it in firsts]  # history that was imported
-        writes += self._creation()
-        self._late_ones(writes)
-        steps = self._of_marks(marks)
-        writes.sort(key=lambda it: (it.time_us, it.update.is_effect))
-        for (time_us, _), group in groupby(writes, lambda it: (it.time_us, it.update.is_effect)):
-            steps += [self._step(time_us, it) for it in _without_ties(group)]
+        if writes and (first := writes[0]).time_us < self._inputs.created_us:
+            # Imported history begins with the twin, and with the first value of each property.
+            firsts = {it[1]: it[2].value for it in marks if type(it[2]) is Written} | {LIFE: True}
+            writes[:0] = [first._replace(column=it, value=value) for it, value in firsts.items()]
+        else:
+            writes += self._creation()
+        steps = _of_marks(marks)
+        for (time_us, _), group in groupby(sorted(writes, key=_OWN_ORDER), _OWN_ORDER):
+            # The order of samples with one time must not depend on their arrival either.
+            tied = sorted(group, key=lambda it: repr(it.value) * is_series(it.column))
+            steps += [self._step(time_us, it) for it in _without_ties(tied)]
         return sorted(steps, key=attrgetter("now_us"))
 
-    def as_recorded(self) -> list[Step]:
-        """Returns a step for each transaction, or for each of its samples that the rule sees."""
-        rule = self._inputs.condition.rule
-        sees_all = rule.second is not None and rule.kind is not RuleKind.DERIVE
-        writes, marks = self._load_transactions()
-        late = self._late_ones(writes)
-        by_transaction, next_of = defaultdict[Any, list[_Write]](list), dict[str, Update]()
+    def as_recorded(self, *, is_raw: bool) -> list[Step]:
+        """Returns a step for each transaction, or for each of its samples that the rule sees.
+
+        With `is_raw`, the samples are without their corrections.
+        """
+        writes, marks = self._load_transactions(is_raw=is_raw)
+        transactions, next_of = defaultdict[Any, list[_Write]](list), dict[str, Update]()
         for it in reversed(writes):
             update = it.update
-            if sees_all and _is_own_sample(it.column):  # a late one goes before the next in time
+            if self._is_moment(it):  # a late sample goes before the next in time
                 update = next_of[it.column] = min(update, next_of.get(it.column, update))
-            elif id(it) in late:
-                it = it._replace(column="")  # noqa: PLW2901
-            by_transaction[(*update[:3], update.block_time_us)].append(it)
+                self.late += update != it.update and self._is_counted(it)
+            transactions[update.position].append(it)
         for it in self._other_updates():
-            by_transaction.setdefault((*it.update[:3], it.update.block_time_us), [it])
-        steps = self._of_marks(it for it in marks if not _is_first_value(it))
-        begun, seen = set[str](), 0
-        for (*position, now_us), group in sorted(by_transaction.items(), key=itemgetter(0)):
-            group.reverse()
-            samples = [it for it in group if sees_all and _is_own_sample(it.column)]
-            others = [it for it in group if not (sees_all and _is_own_sample(it.column))]
-            others.sort(key=lambda it: 0 if is_series(it.column) else it.update.version)
-            last = [*{it.column: it for it in others}.values()]
-            seen += sum(map(self._is_counted, samples + last))
-            moments = [
-                moment
-                for _, tied in groupby(samples, attrgetter("time_us"))
-                for moment in _without_ties(tied)
-            ] or [[]]
-            first = next(it for it in moments if not it or [*it[0].update[:3]] == position)
-            first[:0] = last
-            # A new series reads as its first sample until then.
-            new = {it.column: it for it in samples[::-1] if it.column not in begun}
-            begun.update(new)
-            moments[0][:0] = [it._replace(time_us=samples[0].time_us) for it in new.values()]
-            steps += [self._step(now_us, it) for it in moments]
-        self.unseen = sum(map(self._is_counted, writes)) - seen
+            transactions.setdefault(it.update.position, [it])
+        steps, latest = _of_marks(marks), dict[str, _Write]()
+        for position, group in sorted(transactions.items(), key=itemgetter(0)):
+            moments = self._moments(position, group[::-1], latest)
+            steps += [self._step(position[-1], it) for it in moments]
         return sorted(steps, key=attrgetter("now_us"))
+
+    def _moments(
+        self, position: object, writes: list[_Write], latest: dict[str, _Write]
+    ) -> list[list[_Write]]:
+        """Divides a transaction's writes, given by time. It notes each column's latest write."""
+        samples = [*filter(self._is_moment, writes)]
+        others = [it for it in writes if not self._is_moment(it)]
+        others.sort(key=lambda it: 0 if is_series(it.column) else it.update.version)
+        last = {it.column: it for it in others}
+        fresh = {k: it for k, it in last.items() if it.time_us >= latest.get(k, it).time_us}
+        latest |= fresh
+        self.unseen += sum(map(self._is_counted, others))
+        self.unseen -= sum(map(self._is_counted, fresh.values()))
+        tied = groupby(samples, attrgetter("time_us"))
+        moments = [moment for _, group in tied for moment in _without_ties(group)] or [[]]
+        first = next(it for it in moments if not it or it[0].update.position == position)
+        first[:0] = last.values()
+        for it in samples:  # a new series reads as its first sample until then
+            if latest.setdefault(it.column, it) is it:
+                moments[0].insert(0, it._replace(time_us=samples[0].time_us))
+        return moments
+
+    def _is_moment(self, write: _Write) -> bool:
+        """Returns whether the rule judges a write even if its transaction has a later one."""
+        return self._sees_all and _is_own_sample(write.column)
 
     def is_imported(self) -> bool:
         """Returns whether the period's first sample was recorded long after its time."""
@@ -176,11 +191,9 @@ class Steps:
     def _samples(self) -> list[Source]:
         return [it for it in self._inputs.sources if _is_own_sample(it.column)]
 
-    def _load_transactions(self) -> tuple[list[_Write], list[Reading]]:
+    def _load_transactions(self, *, is_raw: bool) -> tuple[list[_Write], list[Reading]]:
         """Also loads what else the rule read when the period's samples were recorded."""
         inputs, to_us = self._inputs, self._period.to_us
-        # The second edition has judged each sample before it was corrected.
-        is_raw = inputs.condition.rule.second is not None
         samples = replace(inputs, sources=self._samples())
         writes, marks, _ = self._load(samples, to_us, is_raw=is_raw)
         last = max((it.update for it in writes), default=None)
@@ -250,29 +263,9 @@ class Steps:
             if not is_rule_version(row.authors):
                 yield _Write(row[-1], "", None, self._update(row))
 
-    def _late_ones(self, writes: Sequence[_Write]) -> set[int]:
-        """Counts the late samples among writes in the order of time, and returns their `id`s."""
-        late, earliest = set[int](), dict[str, int]()
-        for it in reversed(writes):
-            if is_series(it.column) and (version := it.update.version):
-                if version > earliest.get(it.column, INT_MAX):
-                    late.add(id(it))
-                    self.late += self._is_counted(it)
-                else:
-                    earliest[it.column] = version
-        return late
-
     def _is_counted(self, it: _Write) -> bool:
         is_in_period = self._period.from_us <= it.time_us < self._period.to_us
         return is_in_period and it.column in self._read and is_series(it.column)
-
-    def _of_marks(self, marks: Iterable[Reading]) -> list[Step]:
-        """Returns the steps of what nobody wrote. Those of one time are one."""
-        steps = []
-        for time_us, group in groupby(sorted(marks, key=itemgetter(0)), itemgetter(0)):
-            values = [(it[1], it[2].value if type(it[2]) is Written else it[2]) for it in group]
-            steps.append(Step(time_us, time_us, values))
-        return steps
 
     def _step(self, now_us: int, writes: Sequence[_Write]) -> Step:
         own = [it for it in writes if " " not in it.column]
@@ -282,7 +275,7 @@ class Steps:
             dated = [it for it in read if is_series(it.column)] or dated
         time_us = min(max([it.time_us for it in dated], default=now_us), now_us)
         update = max([it.update for it in dated or own], default=None)
-        values = [*{it.column: it.value for it in writes if it.column}.items()]
+        values = [*{it.column: it[:3] for it in writes if it.column}.values()]
         return Step(now_us, time_us, values, update, bool(read))
 
 
@@ -290,8 +283,11 @@ def _is_own_sample(column: str) -> bool:
     return is_series(column) and " " not in column
 
 
-def _is_first_value(mark: Reading) -> bool:
-    return mark[2] is MISSING or type(mark[2]) is Written
+def _of_marks(marks: Iterable[Reading]) -> list[Step]:
+    """Returns the steps of what nobody wrote, but for the first values of properties."""
+    marks = (it for it in marks if it[2] is not MISSING and type(it[2]) is not Written)
+    groups = groupby(sorted(marks, key=itemgetter(0)), itemgetter(0))
+    return [Step(time_us, time_us, [it[:3] for it in group]) for time_us, group in groups]
 
 
 def _without_ties(writes: Iterable[_Write]) -> list[list[_Write]]:

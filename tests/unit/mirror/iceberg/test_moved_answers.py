@@ -30,7 +30,6 @@ from twinledger.mirror.reading.series import (
 )
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.mirror.trials.timeline import Timeline
 from twinledger.portal.api import write_warnings
 from twinledger.twins.series.range_totals import covering_keys
 
@@ -58,9 +57,6 @@ def questions(random, ledger):
     def update(view):
         return comparing.signed_update(view, comparing.update_row(view, twin_id, version))
 
-    def timeline(view):
-        return Timeline(view, twin_id, [key], False, flag)
-
     return {
         "pages": pages,
         "chart": lambda v: samples.chart(v, *own, steps=steps, increase=flag, **ends),
@@ -81,9 +77,9 @@ def questions(random, ledger):
         "outcomes": lambda v: Outcomes(v, *own).within(period, count),
         "outcome": lambda v: Outcomes(v, *own).latest(period, height),
         "trial": lambda v: try_rule(v, RULE, since_us=start_us, as_recorded=flag),
-        "replayed": lambda v: timeline(v).versions(period),
-        "replay": lambda v: [*timeline(v).transactions(range(version, 30), count)],
-        "own time": lambda v: timeline(v).by_own_time(period, {}, count),
+        "part of a trial": lambda v: try_rule(
+            v, RULE, since_us=start_us, until_us=period.to_us, as_recorded=flag
+        ),
         "proven update": lambda v: comparing.require_derived(v, update(v)),
         "proven sample": lambda v: len(proving._sample(v, twin_id, key, version, None, False)),
         "proven totals": lambda v: comparing.stored_totals(

@@ -151,7 +151,7 @@ def test_a_trial_leaves_out_what_is_hidden_and_counts_only_visible_twins(mirrore
     trial = tried(mirrored, COLD, each_sample=True, by=GUEST)
     assert ([each.twin_id for each in trial.outcomes], trial.twins) == (["a"], 1)
     assert "A rule of maker may not read its inputs on 1 twin." in trial.notes[-2]
-    assert (trial.complete, "Left out 1 twin " in trial.notes[-1]) == (False, True)
+    assert (trial.complete, "Not checked: 1 twin " in trial.notes[-1]) == (False, True)
     with refused(Code.TWIN_NOT_FOUND):
         tried(mirrored, COLD, twin_id="c", by=GUEST)
 
@@ -238,7 +238,7 @@ def test_the_machine_would_have_had_two_work_orders(tmp_path, per_operation):
             else:
                 machine.append(*map(machine.chain.sign, records))
         trial = tried(machine, COLD, PAST_US, each_sample=per_operation > 1)
-    assert (trial.complete, trial.replayed) == (True, 22_695 + 1)  # and the creation
+    assert (trial.complete, trial.replayed) == (True, 22_695 + (per_operation == 1))  # creation
     times = [datetime.fromtimestamp(each.time_us / 1e6, UTC) for each in trial.outcomes]
     assert [f"{each:%F}" for each in times] == ["2013-12-16", "2014-02-08"]
 

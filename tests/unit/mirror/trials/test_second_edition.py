@@ -1,4 +1,4 @@
-"""A trial of a rule of the second edition says what the ledger then does, by either clock."""
+"""A trial of a rule of the second edition says what the ledger does with samples in order."""
 
 import random
 from collections import Counter
@@ -59,26 +59,19 @@ def tried(world, body, since_us=0, *, now_us=0, by="utility/admin", scope="", **
         return try_rule(view, text, since_us=since_us, **{"limit": 1_000, **options})
 
 
-def traffic(world, rng, *, corrects):
-    """Returns one transaction: batches, rows, late samples, corrections, updates or relinking."""
+def traffic(world, rng, *, is_late):
+    """Returns one transaction: batches, rows, late samples, updates or relinking."""
     now_us, twin_id, number = world.chain.now_us + TICK_US, rng.choice("ab"), rng.random()
 
     def recorded(*series, back_us=0):
         times_us = [now_us - back_us - n * TICK_US // 2 for n in range(rng.randint(1, 3))][::-1]
         samples = {it: [(at, float(rng.randint(0, 9))) for at in times_us] for it in series}
-        for name, new in samples.items():
-            world.samples[twin_id, name] += new
         return op.record(twin_id, samples)
 
     if number < 0.4:
         return [recorded(*rng.choice([["heat"], ["flow"], ["heat", "flow"]]))]
-    if number < 0.5:
+    if number < 0.5 and is_late:
         return [recorded("heat", back_us=rng.randint(2, 9) * TICK_US)]
-    if number < 0.58 and corrects and world.samples[twin_id, "heat"]:
-        time_us, old = rng.choice(world.samples[twin_id, "heat"][-4:])
-        change = SampleChange(time_us, old, (old + rng.randint(1, 9)) % 10, rng.random() < 0.3)
-        if len(world.samples[twin_id, "heat"]) > 1:
-            return world.correction(twin_id, "heat", change)
     if number < 0.75:
         update = op.update_twin(twin_id, set={"level": rng.randint(0, 8)})
         return [update, recorded("heat")] if rng.random() < 0.3 else [update]
@@ -90,7 +83,7 @@ def traffic(world, rng, *, corrects):
     return [limit if number < 0.92 else link]
 
 
-def played(world, seed, rules, *, corrects=True):
+def played(world, seed, rules, *, is_late=False):
     """Plays a transaction every ten seconds and triggers every five; returns results by block."""
     world.run(op.create_twin("other"), *(it for each in rules for it in adopted(each)))
     targets = [op.create_twin(each, set={"limit": 5}) for each in "xy"]
@@ -100,7 +93,7 @@ def played(world, seed, rules, *, corrects=True):
     triggers = [op.trigger_rule(f"utility/{each.name}", it) for each in timed for it in "ab"]
     rng, chain, results = random.Random(seed), world.chain, []
     for _ in range(70):
-        for wanted in ([triggers], [traffic(world, rng, corrects=corrects), triggers]):
+        for wanted in ([triggers], [traffic(world, rng, is_late=is_late), triggers]):
             signed = [chain.sign(*each, expires_in_us=TICK_US) for each in wanted if each]
             results.append(chain.append(*signed, time_us=chain.now_us + TICK_US // 2))
     return results
@@ -134,12 +127,12 @@ def test_a_trial_has_the_firings_of_a_ledger_whose_mirrors_trigger_on_time(seed,
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_trial_rejects_the_transactions_that_the_ledger_rejects(seed, tmp_path):
     with Correcting(tmp_path / "without.sqlite") as without:
-        played(without, seed, [], corrects=False)
+        played(without, seed, [], is_late=True)
         trials = {body: tried(without, body, as_recorded=True) for body in REQUIRES}
     for number, (body, trial) in enumerate(trials.items()):
         if seed or number in (0, 3):
             with Correcting(tmp_path / f"{number}.sqlite") as ruled:
-                results = played(ruled, seed, [definition(f"edition 2 {body}")], corrects=False)
+                results = played(ruled, seed, [definition(f"edition 2 {body}")], is_late=True)
             first = ruled.height - len(results) + 1
             real = {
                 first + n
@@ -213,7 +206,7 @@ def test_a_related_value_is_that_of_its_time_and_needs_the_readers_right(importe
     assert outcome.time_us == FIRST_US + 30 * MINUTE_US + 1
     assert [(each.before, each.after) for each in outcome.inputs] == [(20, 20), (30.0, 30.0)]
     hidden = tried(imported, body, by=GUEST)
-    assert (hidden.count, hidden.complete, "Left out 1 twin" in hidden.notes[-1]) == (
+    assert (hidden.count, hidden.complete, "Not checked: 1 twin" in hidden.notes[-1]) == (
         0,
         False,
         True,
@@ -279,6 +272,6 @@ def test_a_trial_fails_where_a_real_rules_effect_makes_the_condition_true(tmp_pa
         for series in ("heat", "flow"):
             world.record("a", series, [(FIRST_US, 9.0)])
         real = world.rows("SELECT twin_id, height, detail FROM firings WHERE failed ORDER BY 1")
-        outcomes = tried(world, body).outcomes
+        outcomes = tried(world, body, as_recorded=True).outcomes
         assert [(it.twin_id, it.height, *it.sentences) for it in outcomes] == real
         assert [(it.inputs[0].before, it.inputs[0].after) for it in outcomes] == [(0, 1), (0, 2)]

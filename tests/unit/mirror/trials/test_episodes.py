@@ -1,0 +1,124 @@
+"""A trial lists the episodes that the mirror would keep, and never hides what it did not check."""
+
+import random
+
+import pytest
+
+from tests.support.execution.chain import MAKER, key_proof, signer
+from tests.support.execution.ruling import MODEL
+from tests.support.mirror.episodes import WARM, Watched, at
+from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.roles import Role
+from twinledger.mirror.trials import history
+from twinledger.mirror.trials.replaying import try_rule
+from twinledger.twins.access_rules import Permission
+
+OTHER, GUEST = "maker/admin", "maker/guest"
+SPELLS = [(0, 5.0), (5, 9.0), (10, 12.0), (15, 9.0), (20, 5.0), (25, 9.0), (27, 5.0), (60, 10.0)]
+
+
+@pytest.fixture
+def world(request, tmp_path):
+    is_private = getattr(request, "param", "") == "private"
+    with Watched(tmp_path / "mirror.sqlite", tmp_path / "lake", is_private=is_private) as world:
+        yield world
+
+
+def tried(world, body=WARM, since_us=0, by="utility/admin", **options):
+    world.settle()
+    with world.view(by) as view:
+        return try_rule(view, f'rule r for model "{MODEL}" {body}', since_us=since_us, **options)
+
+
+def minutes_of(trial):
+    return [(each.time_us - at(0)) // MINUTE_US for each in trial.outcomes]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("world", ["public", "private"], indirect=True)
+@pytest.mark.parametrize(
+    "body", [WARM, pytest.param("when silent(heat) for 7m then raise mute", marks=pytest.mark.full)]
+)
+def test_the_episodes_of_any_period_are_those_that_the_mirror_keeps(world, body, monkeypatch):
+    monkeypatch.setattr(history, "_ROWS_AT_ONCE", 25)
+    rng = random.Random(3)
+    samples = [(it, rng.choice([5.0, 9.0, 11.0, 12.0, None])) for it in rng.sample(range(400), 70)]
+    for start in range(0, len(samples), 35):
+        world.send(samples[start : start + 35])
+    world.change(*next(it for it in samples if it[1] == 5.0), 14.0)
+    world.adopt(body.replace("(heat", "(telemetry.heat"))
+    kept = [it for it in world.episodes() if it.state == "held"]
+    longest = max(kept, key=lambda it: it.held_us)
+    for since_us, until_us in ((0, at(9_000)), (longest.start_us + 1, longest.start_us + 2)):
+        trial = tried(world, body, since_us, until_us=until_us)
+        assert trial.complete
+        assert [
+            (it.start_us, it.end_us, it.minutes, it.peak, it.gaps, it.confirmed, it.lasted)
+            for it in trial.episodes
+        ] == [
+            (*it[:2], it.held_us / MINUTE_US, it.peak, it.gaps, it.confirmed, it.lasted)
+            for it in kept
+            if it.overlaps(since_us, until_us)
+        ]
+
+
+def test_late_samples_and_corrections_count_at_their_own_times(world):
+    for sample in reversed(SPELLS):
+        world.send([sample])
+    assert minutes_of(tried(world)) == [15, 70]
+    world.change(10, 12.0, 2.0)
+    trial, recorded = tried(world), tried(world, as_recorded=True)
+    assert (minutes_of(trial), trial.episode_count, trial.lasting_episodes) == ([70], 4, 0)
+    assert (minutes_of(recorded), recorded.late_samples) == ([15], 7)
+    assert recorded.episodes == trial.episodes
+
+
+def test_a_short_list_has_the_episodes_that_lasted_and_all_count_for_a_total(world):
+    world.send([(-9, 9.0), (-8, 5.0), *SPELLS])
+    (episode,) = tried(world, limit=1).episodes
+    assert (episode.start_us, episode.minutes, episode.peak) == (at(5), 15, 12)
+    for total, end in (("17m", "23:56:00 UTC, box."), ("19m", "total on no twin.")):
+        trial = tried(world, f"when heat > 8 for {total} in total then raise spoilt")
+        assert [it.endswith(end) for it in trial.notes if "add up" in it] == [True]
+
+
+def test_a_rule_that_is_accepted_is_not_hidden_by_its_own_effects(world):
+    body = "when telemetry.heat > 8 && !has(seen) then set seen = true"
+    world.adopt(body)
+    world.send(SPELLS)
+    assert minutes_of(tried(world, body)) == [5]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("world", ["private"], indirect=True)
+def test_every_kind_of_rule_is_tried_on_a_private_series_but_only_for_its_readers(world):
+    world.send(SPELLS)
+    world.run(op.put_rule("box", op.rule("member:maker", [Permission.READ])))
+    for body, minutes in (
+        ("edition 1 when heat > 8 then raise warm", [5, 25, 60]),
+        ("require heat < 10", [10, 60]),
+        ("derive warm = heat > 9", [0, 10, 15, 60]),
+    ):
+        assert minutes_of(tried(world, body)) == minutes
+        other = tried(world, body, by=OTHER)
+        assert (other.count, other.episodes, other.complete) == (0, (), False)
+
+
+def test_a_rule_that_is_too_costly_is_not_checked(world):
+    world.run(op.update_twin("box", set={"v": [*range(120)]}))
+    trial = tried(world, "when v.exists(a, v.exists(b, a + b < 0)) then raise odd")
+    assert (trial.complete, trial.episodes, trial.failures) == (False, (), 1)
+    assert "steps" in trial.not_checked[0].reason
+
+
+def test_a_map_that_the_reader_may_not_read_is_not_taken_for_absent(world):
+    key = signer(GUEST).key.public_key
+    admit = op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST))
+    world.run(admit, by=[MAKER])
+    grant = op.rule(f"identity:{GUEST}", [Permission.READ], path="reported/limits/high")
+    world.run(op.update_twin("box", set={"limits": {"high": 77}}), op.put_rule("box", grant))
+    body = "when limits.high > 5 then raise high"
+    other = tried(world, body, by=GUEST)
+    assert (tried(world, body).count, other.count, other.complete) == (1, 0, False)
+    assert other.episodes == ()
