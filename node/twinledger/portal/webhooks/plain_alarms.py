@@ -47,6 +47,8 @@ def closes_any(view: View, twin_id: str, name: str, version: int) -> bool:
 def decided_through(view: View, position: Position) -> Position | None:
     """Returns the block before the next event that may yet get a state; None if there is none."""
     head, updates = read_head(view.connection), schema.updates.c
+    if not head.height and view.row(select(schema.rule_versions.c.rule).limit(1)) is None:
+        return None  # without rules the head stays at 0, and all updates would be searched
     decided = head.height
     if head.unchecked:
         blocks, since_us = schema.blocks.c, view.visibility.time_us - _PATIENCE_US
