@@ -8,10 +8,10 @@ from sqlalchemy import BigInteger, literal, select, tuple_
 
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.ledger.names import TwinId
+from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import sparse_json
-from twinledger.mirror.reading.causes import disclosure
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.series.past_values import keys_holding
 from twinledger.mirror.reading.sql import bindings as private

@@ -19,8 +19,8 @@ from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client.internal.governing import read_rule_file
 from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.reading.paging import PAGE_MAX
-from twinledger.mirror.reading.rules import RuleInput
 from twinledger.mirror.trials.answers import Trial, TrialEpisode, UncheckedStretch, Verdict
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases

@@ -10,7 +10,7 @@ from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, Piece
 from twinledger.mirror.episodes.scanner import Scanner
 from twinledger.mirror.episodes.sources import Inputs
-from twinledger.mirror.reading.causes.explaining import definitions
+from twinledger.mirror.reading.rules import definitions
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.records import version_name
 

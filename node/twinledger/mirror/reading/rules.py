@@ -1,14 +1,14 @@
-"""The rules that act on twins: their versions, whom they bind, and when and why they fired.
+"""The rules that act on twins: their versions, and whom they bind.
 
-Rules and acceptances are public, and always those of the newest height. A firing says something
-about the values that its rule read, so it is only for those who may read all of them.
+Rules and acceptances are public, and always those of the newest height.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Final
 
-from sqlalchemy import Row, Select, or_, select, tuple_
+from sqlalchemy import Row, or_, select
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
@@ -16,22 +16,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.causes import disclosure, explaining
-from twinledger.mirror.reading.causes.answers import ExplainedFiring, RuleInput
-from twinledger.mirror.reading.causes.explaining import definitions, is_when
 from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
-from twinledger.mirror.reading.series import corrected_causes
-from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.paging import Paging, check_limit
+from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import records
 from twinledger.twins.rules.binding import binding_rules, is_in_force
-from twinledger.twins.rules.definitions import (
-    FAMILY,
-    rule_name,
-)
-
-__all__ = ["ExplainedFiring", "RuleInput", "definitions", "is_when"]  # defined in `causes`
+from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind, rule_name
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100
@@ -40,8 +31,6 @@ _OFFERS_EXAMINED: Final = 200
 _HEADS: Final = schema.twin_rules.c
 _VERSIONS: Final = schema.rule_versions.c
 _ACCEPTANCES: Final = schema.rule_acceptances.c
-_FIRINGS: Final = schema.firings.c
-_POSITION: Final = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,93 +239,17 @@ def _version(view: View, row: Row[Any], acceptances: Sequence[Row[Any]]) -> Rule
     )
 
 
-def firings(
-    view: View,
-    *,
-    rule: str | None = None,
-    twin_id: str | None = None,
-    transaction_id: bytes | None = None,
-    corrected: bool = False,
-    failed: bool = False,
-    only_own: bool = False,
-    related_id: str | None = None,
-    limit: int = 20,
-    after: str | None = None,
-) -> Page[ExplainedFiring]:
-    """Returns firings and failures, the newest first. A page can be short although more follow.
-
-    Args:
-        view: The view.
-        rule: If given, only those of this rule's versions.
-        twin_id: If given, only those that this twin caused.
-        transaction_id: If given, only those that this transaction caused.
-        corrected: Whether to list only those whose cause wrote a sample that was corrected later.
-        failed: Whether to list only failures.
-        only_own: Whether to leave out notices, and the parts of actions on each related twin.
-        related_id: If given, of those parts only the one for this twin.
-        limit: The size of the page.
-        after: The previous page's `next`.
-
-    Raises:
-        LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_CURSOR or BAD_REQUEST.
-    """
-    check_limit(limit, PAGE_MAX)
-    options = {"corrected": corrected, "failed": failed, "own": only_own, related_id: related_id}
-    question = ("firings", rule, twin_id, transaction_id, *filter(options.get, options))
-    paging = Paging.resume(view, after, question, int, int, int)
-    query = _readable_firings(paging.view)
-    if corrected:
-        query = query.where(tuple_(*_POSITION).in_(corrected_causes.positions(paging.view)))
-    if rule is not None:
-        require_rule(view, rule)
-        query = query.where(_FIRINGS.rule == rule)
-    if failed:
-        query = query.where(_FIRINGS.failed)
-    if only_own:
-        query = query.where(disclosure.IS_OWN)
-    if related_id is not None:
-        query = query.where(or_(_FIRINGS.related_id.is_(None), _FIRINGS.related_id == related_id))
-    if twin_id is not None:
-        query = query.where(_FIRINGS.twin_id == view.twin(twin_id).twin_id)
-    if transaction_id is not None:
-        table = schema.transactions.c
-        cause = select(table.height, table.transaction_index)
-        cause = cause.where(table.transaction_id == transaction_id.hex())
-        query = query.where(tuple_(*_POSITION[:2]).in_(cause))
-    if paging.position:
-        start = sql_position(*paging.position)
-        query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
-    rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
-    explained = [*explaining.explained(paging.view, rows[:limit])]
-    _, last = split(rows, len(explained) or 1, lambda row: row[: len(_POSITION)])
-    return paging.page(explained, last)
-
-
-def corrected_firing(view: View, twin_id: str, version: int = 1) -> ExplainedFiring | None:
-    """Returns the firing that made an update, if its cause wrote a sample that was corrected.
-
-    It is None too unless the reader may read that firing, the correction and the update.
-    """
-    query = select(schema.updates).filter_by(twin_id=view.twin(twin_id).twin_id, version=version)
-    update = view.row(query) if sample_values.corrected_height(view) else None
-    if update is None or not names.is_rule_version(update.authors):
-        return None
-    if not corrected_causes.any_in(view, update.height, update.transaction_index):
-        return None  # explaining a firing costs far more than this question
-    query = _readable_firings(view).where(
-        _FIRINGS.height == update.height,
-        _FIRINGS.transaction_index == update.transaction_index,
-        _FIRINGS.position < update.operation_index,
-        _FIRINGS.position + _FIRINGS.effects >= update.operation_index,
+def definitions(view: View) -> Callable[[str], Definition]:
+    """Returns a function from a version's name to its definition, which decodes each only once."""
+    return cache(
+        lambda name: (
+            records.VersionRecord.decode(
+                view.state.get(records.version_key(name)) or b""
+            ).definition
+        )
     )
-    for firing in explaining.explained(view, view.rows(query)):
-        made = {(each.update.twin_id, each.update.version) for each in firing.effects}
-        if firing.corrections and (twin_id, version) in made:
-            return firing
-    return None
 
 
-def _readable_firings(view: View) -> Select[Any]:
-    return select(schema.firings).where(
-        _FIRINGS.height <= view.height, disclosure.is_readable(view)
-    )
+def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
+    """Returns whether the author of an update is a rule of the kind `when`."""
+    return names.is_rule_version(author) and definition_of(author).kind is RuleKind.WHEN

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
-from twinledger.mirror.reading.rules import RuleInput
+from twinledger.mirror.causes.answers import RuleInput
 
 
 @dataclass(frozen=True, slots=True)

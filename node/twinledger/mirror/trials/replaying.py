@@ -11,13 +11,13 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.database import schema
 from twinledger.mirror.episodes import terms
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import Inputs, Source, history_of, inputs_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
-from twinledger.mirror.reading.causes.answers import RuleInput
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series.corrections import count_in

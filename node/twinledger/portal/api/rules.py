@@ -10,10 +10,12 @@ from twinledger.mirror import bindings
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm, Spell
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import time_of
-from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary
+from twinledger.mirror.reading.rules import RuleSummary
 from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.answers import RuleCheck, Trial
 from twinledger.portal.api.dependencies import (
@@ -85,7 +87,7 @@ async def list_firings(
     You get those for which you may read every part of the twin that the rule reads.
     """
     page = await asker.ask(
-        rules.firings,
+        causes.firings,
         rule=rule,
         twin_id=twin,
         corrected=corrected,

@@ -19,13 +19,14 @@ from twinledger.inputs.steps import Steps
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role
+from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
-from twinledger.mirror.reading import rules, twins
+from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.series import (
     corrections,
@@ -239,13 +240,13 @@ def test_an_approved_correction_is_the_value_of_those_who_approved_it(fleet):
 
 
 def test_a_firing_is_flagged_and_still_shows_the_value_that_it_read(fleet):
-    flagged = fleet.ask(rules.firings, corrected=True).items
+    flagged = fleet.ask(causes.firings, corrected=True).items
     assert [(f.twin_id, f.inputs[0].after, f.corrected[0].was_read) for f in flagged] == [
         ("b", 58.0, False),
         ("a", 58.0, True),
     ]
-    assert fleet.ask(rules.corrected_firing, claim_of(fleet, "a")) == flagged[1]
-    assert fleet.ask(rules.corrected_firing, claim_of(fleet, "c")) is None
+    assert fleet.ask(causes.corrected_firing, claim_of(fleet, "a")) == flagged[1]
+    assert fleet.ask(causes.corrected_firing, claim_of(fleet, "c")) is None
     query = "SELECT twin_id, old_json, json FROM v_affected_twins WHERE kind = 'TWIN_CREATED'"
     assert fleet.rows(f"{query} ORDER BY height") == [
         (claim_of(fleet, "a"), "58.0", "85.0"),
@@ -270,8 +271,8 @@ def test_a_firing_that_read_a_sample_through_a_derived_property_is_flagged(reque
             ledger.correct(name, series, SampleChange(FIRST_US, 58.0, 85.0))
         query = "SELECT twin_id FROM v_corrected_firings WHERE rule = 'utility/claim'"
         assert ledger.rows(query) == [("a",)]
-        assert ledger.ask(rules.corrected_firing, claim_of(ledger, "a")).corrections == 1
-        assert ledger.ask(rules.corrected_firing, claim_of(ledger, "b")) is None
+        assert ledger.ask(causes.corrected_firing, claim_of(ledger, "a")).corrections == 1
+        assert ledger.ask(causes.corrected_firing, claim_of(ledger, "b")) is None
 
 
 def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(fleet):
@@ -282,13 +283,13 @@ def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(flee
     grant(claim, "")
     grant("a", "telemetry/heat")
     assert fleet.ask(corrections.page, by=GUEST).items == ()
-    assert fleet.ask(rules.firings, corrected=True, by=GUEST).items == ()
-    assert fleet.ask(rules.corrected_firing, claim, by=GUEST) is None
+    assert fleet.ask(causes.firings, corrected=True, by=GUEST).items == ()
+    assert fleet.ask(causes.corrected_firing, claim, by=GUEST) is None
     with refused(Code.ACCESS_DENIED):
         fleet.ask(recorded_hours.page, "a", "soh", FIRST_US, limit=9, by=GUEST)
     grant("a", "telemetry/soh")
     assert [each.twin_id for each in fleet.ask(corrections.page, by=GUEST).items] == ["a"]
-    assert fleet.ask(rules.corrected_firing, claim, by=GUEST).corrections == 1
+    assert fleet.ask(causes.corrected_firing, claim, by=GUEST).corrections == 1
 
 
 @pytest.mark.parametrize("kind", _DATABASES)

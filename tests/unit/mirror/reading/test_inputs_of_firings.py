@@ -10,8 +10,8 @@ from tests.support.execution.ruling import definition
 from tests.support.execution.second_edition_traffic import BODIES, SecondEditionTraffic
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client.wire import from_message
-from twinledger.mirror.reading import rules
-from twinledger.mirror.reading.causes.readings import input_paths
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.expressions import RELATED
 from twinledger.twins.rules.printing import print_read
@@ -33,7 +33,7 @@ MORE = {
 def telling(body):
     """Returns a `when` whose first action raises each input, after its previous value if any."""
     rule, parts = read_definition(definition(f"edition 2 {body}")), []
-    for path in input_paths(rule):
+    for path in Condition(rule).paths:
         text = print_read(path)
         earlier = text if path.startswith(RELATED) else print_read(f"before/{path}")
         parts.append(f"has({text}) ? [{earlier}, {text}] : []")
@@ -45,7 +45,7 @@ def firings_of(mirrored):
     while True:
         with mirrored.database.reading(None) as connection:
             view = View.open(connection, "utility/admin", START_US)
-            page = rules.firings(view, only_own=True, limit=50, after=after)
+            page = causes.firings(view, only_own=True, limit=50, after=after)
         yield from (each for each in page.items if each.edition == 2)
         if not (after := page.next):
             return

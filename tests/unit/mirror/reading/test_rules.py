@@ -14,11 +14,12 @@ from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.errors import Code
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import chain, history, rules
-from twinledger.mirror.reading.rules import RuleInput
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
@@ -89,7 +90,7 @@ def test_rules_are_listed_with_their_versions_states_and_acceptances(mirrored):
 
 
 def test_a_firing_has_its_cause_its_effects_and_the_inputs_before_its_own_effects(mirrored):
-    page = ask(mirrored, "utility/admin", rules.firings, rule="utility/cold", twin_id="a")
+    page = ask(mirrored, "utility/admin", causes.firings, rule="utility/cold", twin_id="a")
     (firing,) = page.items
     assert (firing.time_us, firing.authors) == (EARLIER_US, ("utility/admin",))
     assert firing.inputs == (
@@ -99,27 +100,27 @@ def test_a_firing_has_its_cause_its_effects_and_the_inputs_before_its_own_effect
     kinds = [each.update.kind for each in firing.effects]
     assert kinds == ["update_twin", "create_twin", "relate", "raise_event"]
     assert {each.update.origin.authors for each in firing.effects} == {("utility/cold@1",)}
-    caused = ask(mirrored, "utility/admin", rules.firings, transaction_id=firing.transaction_id)
+    caused = ask(mirrored, "utility/admin", causes.firings, transaction_id=firing.transaction_id)
     assert caused.items == page.items
 
 
 def test_a_reader_gets_only_the_firings_whose_inputs_it_may_read_and_no_hint_of_others(mirrored):
-    first = ask(mirrored, GUEST, rules.firings, limit=1)
-    second = ask(mirrored, GUEST, rules.firings, limit=1, after=first.next)
+    first = ask(mirrored, GUEST, causes.firings, limit=1)
+    second = ask(mirrored, GUEST, causes.firings, limit=1, after=first.next)
     assert [(each.rule, each.twin_id) for each in (*first.items, *second.items)] == [
         ("utility/share", "a"),
         ("utility/cold", "a"),
     ]
     assert second.next is None
     assert [each.update.kind for each in second.items[0].effects] == ["update_twin"]
-    assert len(ask(mirrored, "utility/admin", rules.firings).items) == 4
+    assert len(ask(mirrored, "utility/admin", causes.firings).items) == 4
     with refused(Code.TWIN_NOT_FOUND):
-        ask(mirrored, GUEST, rules.firings, twin_id="c")
+        ask(mirrored, GUEST, causes.firings, twin_id="c")
 
 
 def test_the_particulars_of_a_failure_are_only_for_those_who_read_everything(mirrored):
     whole, guest = (
-        ask(mirrored, identity, rules.firings, rule="utility/share").items[0]
+        ask(mirrored, identity, causes.firings, rule="utility/share").items[0]
         for identity in ("maker/admin", GUEST)
     )
     assert (whole.failed, whole.code, "zero" in whole.detail) == (True, "RULE_ERROR", True)

@@ -18,8 +18,9 @@ from twinledger.mirror import bindings
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.bindings import PendingFiring, RefusedPart
+from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.reading import chain, rules
+from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
@@ -54,7 +55,7 @@ class Plant(Mirrored):
             return question(View.open(connection, by, START_US), *args, **kwargs)
 
     def firings(self, name, **kwargs):
-        return self.ask(rules.firings, rule=f"utility/{name}", **kwargs).items[::-1]
+        return self.ask(causes.firings, rule=f"utility/{name}", **kwargs).items[::-1]
 
     def readings(self, name):
         return [

@@ -15,7 +15,7 @@ from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
-from twinledger.mirror.reading import rules
+from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.replaying import try_rule
@@ -91,7 +91,7 @@ def test_a_trial_has_the_outcomes_that_the_ledger_has_with_the_rule_accepted(see
     for body, outcomes in trials.items():
         with Mirrored(tmp_path / f"{BODIES.index(body)}.sqlite") as ruled:
             results = played(ruled, adopted(definition(body)), transactions)
-            page = ask(ruled, rules.firings, limit=100)
+            page = ask(ruled, causes.firings, limit=100)
         firings = [each for each in page.items if each.height == page.height]
         ours = [each for each in outcomes if each.transaction_id in numbers]
         assert ours or seed, body  # the first seed sets off every rule

@@ -5,7 +5,8 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, EventKind, Outcome
 from twinledger.ledger.untrusted import excerpt, shortened
-from twinledger.mirror.reading import chain, history, rules
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import ApprovalAttempt, BlockSummary, Transaction
 from twinledger.mirror.reading.view import View
@@ -220,7 +221,7 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
     after = visit.parameter("after") or None
 
     def read(view: View) -> tuple[list[firings.Listed], str | None]:
-        page = rules.firings(view, transaction_id=transaction_id, limit=_PAGE, after=after)
+        page = causes.firings(view, transaction_id=transaction_id, limit=_PAGE, after=after)
         return firings.described(view, page.items), page.next
 
     explained, cursor = await visit.ask(read)

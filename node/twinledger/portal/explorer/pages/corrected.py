@@ -6,8 +6,9 @@ from typing import Final
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.reading import history, rules
-from twinledger.mirror.reading.rules import ExplainedFiring
+from twinledger.mirror.causes.answers import ExplainedFiring
+from twinledger.mirror.causes.queries import corrected_firing
+from twinledger.mirror.reading import history
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
@@ -67,7 +68,7 @@ def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
 
 def creation(view: View, twin_id: str) -> tuple[ExplainedFiring, Vocabulary] | None:
     """Returns the firing that created a twin if its cause was corrected, with its twin's words."""
-    firing = rules.corrected_firing(view, twin_id)
+    firing = corrected_firing(view, twin_id)
     if firing is None:
         return None
     model = history.model_at(view, firing.twin_id, height=firing.height)
@@ -76,7 +77,7 @@ def creation(view: View, twin_id: str) -> tuple[ExplainedFiring, Vocabulary] | N
 
 def of_alarm(view: View, twin_id: str, version: int) -> str:
     """Returns a sentence if the reading that raised an alarm was corrected; else an empty text."""
-    firing = rules.corrected_firing(view, twin_id, version)
+    firing = corrected_firing(view, twin_id, version)
     causes = firing.corrected if firing else ()
     read = next((each.correction for each in causes if each.was_read), None)
     if firing is None or read is None:

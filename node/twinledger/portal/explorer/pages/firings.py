@@ -7,9 +7,10 @@ from twinledger.client import ChangedProperty
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.alarms.answers import NOTICES
-from twinledger.mirror.reading import details, history, rules
-from twinledger.mirror.reading.causes.answers import FiringEffect
-from twinledger.mirror.reading.rules import ExplainedFiring, RuleInput, RuleVersion
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
+from twinledger.mirror.reading import details, history
+from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, listings, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
@@ -202,7 +203,7 @@ def _cause(firing: ExplainedFiring, *, linked: bool) -> None:
 
 def last(view: View, rule: str, twin_id: str | None = None) -> ExplainedFiring | None:
     """Returns a rule's newest firing or failure, for any twin or for one."""
-    page = rules.firings(view, rule=rule, twin_id=twin_id, only_own=True, limit=1)
+    page = causes.firings(view, rule=rule, twin_id=twin_id, only_own=True, limit=1)
     return next(iter(page.items), None)
 
 

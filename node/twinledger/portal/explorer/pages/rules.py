@@ -7,8 +7,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.roles import VOTERS
 from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.mirror.causes import queries as causes
+from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.reading import details, rules
-from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVersion
+from twinledger.mirror.reading.rules import RuleSummary, RuleVersion
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.view import View
@@ -270,7 +272,7 @@ def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ..
 
 
 def _wanted(visit: Visit) -> dict[str, Any]:
-    """Returns the arguments of `rules.firings`. Parts are listed only if they are asked for."""
+    """Returns the arguments of `causes.firings`. Parts are listed only if they are asked for."""
     cause_id = transaction_id_of(visit.parameter("cause")) or None
     failed = visit.parameter("failed") == "true"
     return {
@@ -330,7 +332,7 @@ class _Activity(NamedTuple):
 
 
 def _activity(view: View, name: str, wanted: dict[str, Any], after: str | None) -> _Activity:
-    page = rules.firings(view, rule=name, limit=_FIRINGS_PAGE, after=after, **wanted)
+    page = causes.firings(view, rule=name, limit=_FIRINGS_PAGE, after=after, **wanted)
     return _Activity(firings.described(view, page.items), page.next, _plot(view, page.items))
 
 

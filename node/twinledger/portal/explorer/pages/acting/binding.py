@@ -4,9 +4,9 @@ from typing import Final, NamedTuple
 
 from twinledger.mirror import bindings
 from twinledger.mirror.bindings import BindingRule, FanOutProgress, PendingFiring
+from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import HistoryEntry
-from twinledger.mirror.reading.rules import ExplainedFiring
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.pages import firings, sentences

@@ -2,35 +2,28 @@
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from functools import cache, partial
+from dataclasses import dataclass
+from functools import partial
 from itertools import groupby, takewhile
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Row, select
+from sqlalchemy import Row, select, tuple_
 
 from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import from_message
 from twinledger.ledger import names
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.mirror.causes import matching
+from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
+from twinledger.mirror.causes.matching import Act, Match
+from twinledger.mirror.causes.scenes import Scene, Values
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
-from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.causes import readings
-from twinledger.mirror.reading.causes.answers import ExplainedFiring, FiringEffect, RuleInput
-from twinledger.mirror.reading.causes.readings import Act, Reading
-from twinledger.mirror.reading.causes.scenes import Scene
+from twinledger.mirror.reading.rules import definitions, is_when
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
-from twinledger.mirror.reading.series.past_values import (
-    UNKNOWN,
-    PastValue,
-    keys_holding,
-    read_path,
-    times_of_change,
-    value_at,
-)
+from twinledger.mirror.reading.series.past_values import UNKNOWN
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.old_samples import (
@@ -41,15 +34,11 @@ from twinledger.mirror.reading.sql.old_samples import (
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
-from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import NOTICES, time_of_cause
+from twinledger.twins.rules import old_data, records
+from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.rules.definitions import Definition, RuleKind, Second
-from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.printing import print_condition, print_expression
 from twinledger.v1 import twin_service_pb2 as pb
-
-INPUTS_EXPLAINED: Final = 32
-"""The inputs of a firing that are looked up, so that no rule can make the list slow for all."""
 
 _FIRINGS: Final = schema.firings.c
 
@@ -92,7 +81,7 @@ class _Transaction:
         earlier = [each for each in self._earlier(row) if each.twin_id == row.twin_id]
         notice = self._notice(row)
         is_own = not (row.related_id or notice)
-        why = self._why(row, earlier) if is_own else _Why(self._stated_us(row) or row.block_time_us)
+        why = self._why(row) if is_own else _Why(self._stated_us(row) or row.block_time_us)
         corrected, corrections = (
             corrected_causes.of_firing(view, row, why.version) if is_own else ((), 0)
         )
@@ -163,67 +152,78 @@ class _Transaction:
         effects = self._effects(row) if self._definition(row).second else ()
         return _notice_in(effects[0]) if effects else None
 
-    def _why(self, row: Row[Any], earlier: Sequence[pb.TwinUpdate]) -> _Why:
-        definition = self._definition(row)
-        if definition.second is None:
-            paths = sorted(definition.expression.paths)
-            inputs, time_us = _inputs(self.view, paths[:INPUTS_EXPLAINED], earlier)
-            rest = (RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])
-            return _Why(time_us, (*inputs, *rest), earlier[-1].version)
-        paths = readings.input_paths(definition)
-        if definition.kind is RuleKind.DERIVE:  # each of its firings sees another state
-            reading = self._derived(row, definition.second, paths[:INPUTS_EXPLAINED])
+    def _why(self, row: Row[Any]) -> _Why:
+        scene, match = self._scene(row), Match()
+        if scene.rule.second is None:
+            with suppress_codes(Code.RULE_TOO_COSTLY):
+                match = Match(self._stated_us(row))
+                match = Match(scene.change_us(), _at_end(scene))
+        elif scene.rule.kind is RuleKind.DERIVE:  # each of its firings sees another state
+            match = Match(self._stated_us(row), self._derived(row, scene, scene.rule.second))
         else:
-            key = ("readings", self.position, row.twin_id, row.rule, row.version)
-            find = partial(self._readings, row, definition.second, paths[:INPUTS_EXPLAINED])
-            reading = self.view.once(key, find)[row.position]
-        values = reading.values
-        inputs = tuple(RuleInput.of(it, *values.get(it, (UNKNOWN, UNKNOWN))) for it in paths)
-        time_us = row.block_time_us if reading.time_us is None else reading.time_us
-        version = self._scene(row).version(row.twin_id, is_past=False)
-        return _Why(time_us, inputs, version, reading.by_effect)
+            key = ("matches", self.position, row.twin_id, row.rule, row.version)
+            find = partial(self._matches, row, scene.rule.second)
+            match = self.view.once(key, find)[row.position]
+        values = match.values
+        inputs = tuple(RuleInput.of(it, *values.get(it, (UNKNOWN, UNKNOWN))) for it in scene.paths)
+        time_us = row.block_time_us if match.time_us is None else match.time_us
+        return _Why(time_us, inputs, scene.version(row.twin_id), match.by_effect)
 
-    def _scene(self, row: Row[Any]) -> Scene:
-        return Scene(self.view, row.twin_id, self.position, row.block_time_us, self._earlier(row))
+    def _scene(
+        self,
+        row: Row[Any],
+        updates: Sequence[pb.TwinUpdate] | None = None,
+        settled: Sequence[pb.TwinUpdate] = (),
+    ) -> Scene:
+        position = (*self.position, row.block_time_us)
+        updates = self._earlier(row) if updates is None else updates
+        return Scene(self.view, self._definition(row), row.twin_id, position, updates, settled)
 
-    def _derived(self, row: Row[Any], second: Second, paths: list[str]) -> Reading:
-        scene = self._scene(row)
-        values = readings.at_end(scene, paths)
+    def _derived(self, row: Row[Any], scene: Scene, second: Second) -> Values:
+        values = _at_end(scene)
         if row.failed and second.terms.binds:  # it may fail after its turn, if it is overwritten
             count = len([*takewhile(self._is_derived, reversed(scene.updates))])
-            first = replace(scene, updates=scene.updates[: len(scene.updates) - count])
-            before = readings.at_end(first, paths)
-            values = {path: pair for path, pair in values.items() if before[path] == pair}
-        return Reading(self._stated_us(row), values)
+            before = _at_end(self._scene(row, scene.updates[: len(scene.updates) - count]))
+            values = {path: pair for path, pair in values.items() if before.get(path) == pair}
+        return values
 
     def _is_derived(self, update: pb.TwinUpdate) -> bool:
         author = update.origin.authors[0]
         return names.is_rule_version(author) and not is_when(author, self.definition_of)
 
-    def _readings(self, row: Row[Any], second: Second, paths: list[str]) -> dict[int, Reading]:
+    def _matches(self, row: Row[Any], second: Second) -> dict[int, Match]:
         """Returns, by position, what a `when` read at each of its firings for a row's twin."""
         shared = ("height", "transaction_index", "twin_id", "rule")
         query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
-        rows, definition = self.view.rows(query.order_by(_FIRINGS.position)), self._definition(row)
+        rows = self.view.rows(query.order_by(_FIRINGS.position))
         own = [each for each in rows if not (each.related_id or self._notice(each))]
-        results, seen = dict[int, Reading](), set[int]()
+        results, seen = dict[int, Match](), set[int]()
         for each in own if second.reads_before or not second.is_timed else ():
             scene = self._last_effects(each) if each.failed else None
             if scene is not None and len(scene.settled) not in seen:
                 seen.add(len(scene.settled))  # such a failure follows at once, and only once
-                is_lost = readings.became_true(scene, definition, second)
+                is_lost = matching.became_true(scene)
                 if is_lost is None:
-                    return {each.position: Reading(self._stated_us(each)) for each in own}
+                    return {each.position: Match(self._stated_us(each)) for each in own}
                 if is_lost:
-                    results[each.position] = Reading(None, readings.at_end(scene, paths), True)
+                    results[each.position] = Match(None, _at_end(scene), True)
         own = [each for each in own if each.position not in results]
         acts = [Act(each.failed, self._stated_us(each)) for each in own]
         started = [index for index, each in enumerate(acts) if not each.failed]
         if started and acts[started[-1]].time_us is None:  # the parts state the last firing's time
             stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
             acts[started[-1]] = Act(False, next(stated, None))
-        of_turn = readings.of_when(self._scene(row), definition, second, paths, acts)
+        of_turn = matching.of_when(self._scene(row), second, acts, may_owe=self._may_owe(row))
         return results | dict(zip((each.position for each in own), of_turn, strict=True))
+
+    def _may_owe(self, row: Row[Any]) -> bool:
+        """Returns whether an earlier firing may have left out a command or a desired value."""
+        if not any(map(old_data.commands, self._definition(row).actions)):
+            return False
+        query = select(_FIRINGS.height).filter_by(twin_id=row.twin_id, rule=row.rule, failed=False)
+        is_earlier = tuple_(_FIRINGS.height, _FIRINGS.transaction_index) < self.position
+        query = query.where(_FIRINGS.code.is_not(None), _FIRINGS.related_id.is_(None), is_earlier)
+        return self.view.history_from > 1 or self.view.row(query.limit(1)) is not None
 
     def _last_effects(self, row: Row[Any]) -> Scene | None:
         """Returns the last firing of a `when` before a row, if it changed the row's twin."""
@@ -237,7 +237,7 @@ class _Transaction:
             first -= 1  # the event of a firing leaves a gap before its effects
         if all(each.twin_id != row.twin_id for each in updates[first:]):
             return None
-        return replace(self._scene(row), updates=updates[first:], settled=updates[:first])
+        return self._scene(row, updates[first:], updates[:first])
 
 
 def _notice_in(update: pb.TwinUpdate) -> str | None:
@@ -271,49 +271,7 @@ def _marked(view: View, cause: CorrectedCause, why: _Why, second: Second) -> Cor
     return CorrectedCause(change, len(view.rows(later.limit(2))) <= second.reads_before)
 
 
-def _inputs(
-    view: View, paths: Sequence[str], updates: Sequence[pb.TwinUpdate]
-) -> tuple[tuple[RuleInput, ...], int]:
-    """Returns some paths before and after a twin's updates in one transaction, and their time."""
-    twin_id, block_time_us = TwinId(updates[0].twin_id), updates[0].origin.block_time_us
-    first, last = updates[0].version, updates[-1].version
-
-    @cache
-    def past(version: int, key: str) -> PastValue:
-        if not view.visibility.reads(twin_id, key):
-            return PastValue(MISSING)  # like all that is hidden
-        return value_at(view, twin_id, key, version, block_time_us)
-
-    def before(key: str) -> object:
-        return past(first - 1, key).value
-
-    def after(key: str) -> object:
-        return past(last, key).value
-
-    # A late sample writes its series too, although it does not become the latest.
-    recorded = {SERIES_PREFIX + b.series for u in updates for b in u.operation.record.batches}
-    recorded |= {SERIES_PREFIX + u.operation.correct_samples.series for u in updates}
-    written = {
-        key: past(last, key).time_us
-        for key in keys_holding(paths)
-        if past(last, key).version >= first or key in recorded
-    }
-    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in paths)
-    times_us = times_of_change(paths, before, after, written, block_time_us)
-    return tuple(inputs), time_of_cause(times_us, block_time_us)
-
-
-def definitions(view: View) -> Callable[[str], Definition]:
-    """Returns a function from a version's name to its definition, which decodes each only once."""
-    return cache(
-        lambda name: (
-            records.VersionRecord.decode(
-                view.state.get(records.version_key(name)) or b""
-            ).definition
-        )
-    )
-
-
-def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
-    """Returns whether the author of an update is a rule of the kind `when`."""
-    return names.is_rule_version(author) and definition_of(author).kind is RuleKind.WHEN
+def _at_end(scene: Scene) -> Values:
+    with suppress_codes(Code.RULE_TOO_COSTLY):
+        return scene.end().values
+    return {}

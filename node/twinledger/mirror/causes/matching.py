@@ -1,0 +1,219 @@
+"""Finds the moments of one transaction at which a `when` of the second edition fired or failed.
+
+A receipt names no sample, and the ledger decides with a memory of which the mirror has no history.
+So the firings are matched with all points at which it acts with any memory: by their order, and by
+the times that their effects state. A value is known only if every possible match gives the same.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.causes.scenes import Moment, Scene, Values
+from twinledger.mirror.episodes.pieces import State
+from twinledger.mirror.reading.series.past_values import UNKNOWN
+from twinledger.twins.rules.deciding import Budget
+from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.rules.expressions import RELATED
+
+_ONLY_VALUES: Final = ("record", "correct_samples", "update_twin")
+_FAILURES: Final = (State.FAILED, State.DROPOUT)
+_NOT_KNOWN: Final = (UNKNOWN, UNKNOWN)
+
+
+class Act(NamedTuple):
+    """A firing or a failure, with the time of its cause if an effect states that."""
+
+    failed: bool
+    time_us: int | None
+
+
+class Match(NamedTuple):
+    """The values that a rule read.
+
+    Attributes:
+        time_us: The time of the cause; None if it is not known.
+        by_effect: Whether the rule failed because another's effect made its condition true.
+    """
+
+    time_us: int | None = None
+    values: Values = {}  # noqa: RUF012 - nobody changes it
+    by_effect: bool = False
+
+
+class _Point(NamedTuple):
+    """A point at which a rule may have acted, with the times that a firing there can state."""
+
+    first_us: int
+    last_us: int
+    moment: Moment
+    only_fails: bool = False
+
+
+def became_true(scene: Scene) -> bool | None:
+    """Returns whether a scene's updates made a condition true; None if that is not known."""
+    with suppress_codes(Code.RULE_TOO_COSTLY):
+        past, end = scene.past(), scene.end()
+        if State.UNKNOWN not in (end.state, past and past.state):
+            return end.is_true and not (past and past.is_true)
+    return None
+
+
+def of_when(scene: Scene, second: Second, acts: Sequence[Act], *, may_owe: bool) -> list[Match]:
+    """Returns what a `when` read at each act. If it `may_owe` a command, one may only send that."""
+    possible: list[list[_Point]] = [[] for _ in acts]
+    with suppress_codes(Code.RULE_TOO_COSTLY):
+        has_failed = any(each.failed for each in acts)
+        points = _Points(scene, second, has_failed=has_failed).all(may_owe=may_owe) if acts else []
+        for index, point in _matches(acts, points, scene.budget):
+            possible[index].append(point)
+        # The mirror has no history of rights, so a failure may be that of reading a related twin.
+        denied = {it: _NOT_KNOWN for it in scene.paths if has_failed and it.startswith(RELATED)}
+        return [_agreed(*each, denied) for each in zip(acts, possible, strict=True)]
+    return [Match(each.time_us) for each in acts]
+
+
+class _Points:
+    """The points of one scene, in the order in which the ledger's `Watcher` comes to them."""
+
+    def __init__(self, scene: Scene, second: Second, *, has_failed: bool) -> None:
+        self._scene, self._second, self._has_failed = scene, second, has_failed
+        self._late, self._fresh = (scene.samples(are_late=it) for it in (True, False))
+        self._past, self._is_corrected = scene.past(), scene.is_corrected
+        self._rest, self._change_us = scene.end(is_resting=True), scene.change_us()
+        self._ends = [] if self._fresh and not self._is_corrected else [self._end()]
+        self._gap_us = max(HOUR_US, second.duration_us)
+        self._may_be_denied = has_failed and bool(second.relationships)
+
+    def all(self, *, may_owe: bool) -> list[_Point]:
+        """Returns them; none if the condition is not known at some moment."""
+        every = (self._past, self._rest, *self._late, *self._fresh)
+        if any(it and it.state == State.UNKNOWN for it in every):
+            return []
+        if self._second.silent:
+            points = [*self._silences()]
+        elif self._second.duration_us:
+            points = [*self._late_durations(), *self._fresh_durations()]
+        else:
+            points = [*self._beginnings()]
+        last = [*self._fresh, *self._ends][-1]
+        if may_owe and last.is_true and not self._second.silent:
+            first_us = 0 if self._is_corrected else last.time_us
+            points.append(_Point(first_us, self._scene.now_us if self._ends else first_us, last))
+        points += self._failures() if self._has_failed else ()
+        return [it for it in points if it.first_us <= it.last_us]
+
+    def _end(self) -> Moment:
+        """Returns the moment of a transaction that brings no sample, or a correction."""
+        end = self._scene.end()
+        if self._fresh:  # which previous values it has depends on the series
+            end = end._replace(values={})
+        return end._replace(time_us=end.time_us if self._change_us is None else self._change_us)
+
+    def _beginnings(self) -> Iterator[_Point]:
+        past, second, scene = self._past, self._second, self._scene
+        if second.is_restless and past and past.is_true:
+            yield _Point(scene.now_us, scene.now_us, past)
+        kinds = {it.operation.WhichOneof("kind") for it in scene.updates}
+        has_other_rights = bool(second.relationships) and not kinds.issubset(_ONLY_VALUES)
+        is_always = second.reads_before or self._may_be_denied
+        for old, it in pairwise([None, *self._late]):
+            is_run = old and old.is_true and it and it.time_us - old.time_us <= self._gap_us
+            if it and it.is_true and (is_always or not is_run):
+                yield _Point(it.time_us, it.time_us, it)
+        for old, it in pairwise([None if has_other_rights else past, *self._fresh, *self._ends]):
+            if it and it.is_true and (is_always or not (old and old.is_true)):
+                yield _Point(it.time_us, it.time_us, it)
+
+    def _silences(self) -> Iterator[_Point]:
+        """A silence fires before the write that ends it, unless that deletes a silent value."""
+        past, rest, now_us = self._past, self._rest, self._scene.now_us
+        if past and past.is_true:
+            yield _Point(0, now_us, past)
+            for each in self._second.silent:
+                old, new = (it.values.get(each, _NOT_KNOWN)[1] for it in (past, rest))
+                if new is UNKNOWN or (new is MISSING and old is not MISSING):
+                    yield _Point(0, now_us, rest)
+            # Under protocol 3, a sample that is too old ends no silence.
+            if (alive_us := self._scene.alive_us()) is not None:
+                yield _Point(alive_us + self._second.duration_us, now_us, rest)
+
+    def _late_durations(self) -> Iterator[_Point]:
+        late, duration_us = [] if self._is_corrected else self._late, self._second.duration_us
+        for first in late[:1]:  # of an earlier transaction's run, the ledger has no value
+            yield _Point(first.time_us - self._gap_us, first.time_us, first)
+        for old, it in pairwise(late):
+            if old.is_true and it.time_us - old.time_us <= self._gap_us:
+                yield _Point(old.time_us + 1, it.time_us, old)
+        if late and (last := late[-1]).is_true:  # it may join a run that arrived before it
+            first_us = max(last.time_us + 1, late[0].time_us + duration_us)
+            yield _Point(first_us, last.time_us + duration_us, last)
+
+    def _fresh_durations(self) -> Iterator[_Point]:
+        old, last_us = self._past, -1
+        for it in self._fresh:
+            if old and old.is_true:
+                yield _Point(last_us + 1, it.time_us, old)
+            old, last_us = it, it.time_us
+        if self._ends and old and old.is_true and self._change_us is not None:
+            yield _Point(last_us + 1, self._change_us, self._past or self._ends[0])
+            last_us = max(last_us, self._change_us)
+        if all(it and it.is_true for it in (self._past, *self._fresh, *self._ends)):
+            yield _Point(last_us + 1, self._scene.now_us, self._rest)  # block time did the rest
+
+    def _failures(self) -> Iterator[_Point]:
+        """The ledger records the first, after the firings."""
+        late, doubted = [] if self._second.silent else self._late, []
+        for old, it in pairwise([None, *late]) if self._second.duration_us else ():
+            # A duration also fails where the ledger cannot know how long it lasted.
+            is_near = old and it and it.time_us - old.time_us <= self._gap_us
+            doubted += [it] if it and it.is_true and (self._is_corrected or not is_near) else []
+        ends = [it._replace(time_us=self._scene.now_us) for it in self._ends]
+        failed = [
+            [it for it in each if it.state in _FAILURES][:1] for each in (late, self._fresh + ends)
+        ]
+        denied = [*late, *self._fresh, *ends] * self._may_be_denied
+        for it in (*doubted[: 1 if self._is_corrected else None], *failed[0], *failed[1], *denied):
+            yield _Point(it.time_us, it.time_us, it, only_fails=True)
+
+
+def _matches(
+    acts: Sequence[Act], points: Sequence[_Point], budget: Budget
+) -> Iterator[tuple[int, _Point]]:
+    """Yields each act's index with the points that it has in some match of all, in order."""
+
+    def fits(act: Act, position: int) -> bool:
+        point = points[position]
+        if act.time_us is not None and not point.first_us <= act.time_us <= point.last_us:
+            return False
+        return act.failed or not point.only_fails
+
+    def nearest(ordered: Sequence[Act], positions: Iterator[int]) -> list[int]:
+        return [next(filter(partial(fits, act), positions), -1) for act in ordered]
+
+    firsts = nearest(acts, iter(range(len(points))))
+    lasts = nearest(acts[::-1], reversed(range(len(points))))[::-1]
+    for index, act in enumerate(acts) if -1 not in firsts else ():
+        positions = range(firsts[index], lasts[index] + 1)
+        budget.charge(len(positions))
+        yield from ((index, points[each]) for each in positions if fits(act, each))
+
+
+def _agreed(act: Act, possible: Sequence[_Point], denied: Values) -> Match:
+    if not possible:
+        return Match(act.time_us)
+    times_us = {time_us for each in possible for time_us in (each.first_us, each.last_us)}
+    values = {
+        path: pair
+        for path, pair in possible[0].moment.values.items()
+        if all(_same(pair, it.moment.values.get(path, _NOT_KNOWN)) for it in possible)
+    }
+    return Match(times_us.pop() if len(times_us) == 1 else act.time_us, {**values, **denied})
+
+
+def _same(one: tuple[object, object], other: tuple[object, object]) -> bool:
+    return one == other and [*map(type, one)] == [*map(type, other)]
