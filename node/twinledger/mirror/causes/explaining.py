@@ -19,7 +19,7 @@ from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, Rule
 from twinledger.mirror.causes.matching import Act, Match
 from twinledger.mirror.causes.scenes import Scene, Values
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import history
+from twinledger.mirror.reading import consortium, history
 from twinledger.mirror.reading.rules import definitions, is_when
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
@@ -218,7 +218,8 @@ class _Transaction:
 
     def _may_owe(self, row: Row[Any]) -> bool:
         """Returns whether an earlier firing may have left out a command or a desired value."""
-        if not any(map(old_data.commands, self._definition(row).actions)):
+        is_possible = consortium.protocol_in_force(self.view) >= old_data.SINCE_PROTOCOL
+        if not (is_possible and any(map(old_data.commands, self._definition(row).actions))):
             return False
         query = select(_FIRINGS.height).filter_by(twin_id=row.twin_id, rule=row.rule, failed=False)
         is_earlier = tuple_(_FIRINGS.height, _FIRINGS.transaction_index) < self.position

@@ -97,6 +97,8 @@ class Judge:
         self._counts, self._derived = subject.counts, derived
         second = self._rule.second
         self._is_timed = bool(second and second.is_timed and self._rule.kind is RuleKind.WHEN)
+        # On the ledger, a deadline comes before a write at the same time.
+        self._looks_first = self._is_timed and condition.reads_now and subject.has_transactions
         self._silent, self._keys = {*keys_holding(condition.silent)}, keys_holding(condition.paths)
         self._scanner, self._step = Scanner(condition, self._look), Step(0, 0)
         self._run: _Run | None = None
@@ -113,6 +115,8 @@ class Judge:
         """Judges steps, and the time until an end. Returns where the work ran out, if it did."""
         for step in steps:
             self._wait(step.now_us)
+            if self._looks_first and self._scanner.wake_us <= step.now_us:
+                self._scan(Step(step.now_us, step.now_us))
             if self._subject.work.is_spent:
                 return self._step.time_us
             self._judge(step)
@@ -149,11 +153,12 @@ class Judge:
         self._scan(step, is_cause=is_cause)
 
     def _has_lasted(self, run: _Run, step: Step) -> bool:
+        """Returns whether a run fires before a step is taken."""
         if self._silent:  # a reading that is just in time leaves no episode
             return self._subject.has_transactions and step.now_us >= run.due_us
         duration_us = self._condition.duration_us
-        is_measured = step.is_read and step.time_us - run.since_us >= duration_us
-        return duration_us > 0 and (is_measured or step.now_us >= run.due_us)
+        is_measured = step.is_read or not self._subject.has_transactions
+        return is_measured and 0 < duration_us <= step.time_us - run.since_us
 
     def _scan(self, step: Step, *, is_cause: bool = False) -> None:
         scanner, readings = self._scanner, []
@@ -220,7 +225,8 @@ class Judge:
             self._counts.stayed_true += self._is_cause
         elif step.is_read and not self._silent and step.time_us > run.since_us:
             run.due_us = min(run.due_us, step.now_us + run.since_us + duration_us - step.time_us)
-        if not run.has_acted and state == State.HELD and step.now_us >= run.due_us:
+        is_due = step.now_us >= run.due_us and not (duration_us and step.values)
+        if not run.has_acted and state == State.HELD and is_due:
             self._fire(run)
 
     def _begin(self) -> _Run:

@@ -17,6 +17,7 @@ from twinledger.mirror.episodes import terms
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import Inputs, Source, history_of, inputs_of
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
@@ -94,8 +95,8 @@ def try_rule(
     definition = read_definition(result.definition)
     period = Period(*(min(max(it, 0), END_US) for it in Period.of(since_us, until_us)))
     added_height = terms.added_height(view, *split_version_name(version)) if version else 0
-    member = member or view.reader.member
-    report = Report(Condition(definition), member, each_sample, limit, view.history_from)
+    member, protocol = member or view.reader.member, consortium.protocol_in_force(view)
+    report = Report(Condition(definition), member, each_sample, limit, view.history_from, protocol)
     replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
     for each in _twin_ids(view, definition, twin_id):
         if not replay.add_twin(view.twin(each).twin_id):

@@ -16,6 +16,7 @@ from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Trial, TrialEpisode, TrialOutcome, UncheckedStretch
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import moment, plural
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.definitions import ActionKind, RuleKind, Second
 from twinledger.v1.operation_pb2 import Operation
 
@@ -67,6 +68,7 @@ class Report:
     each_sample: bool
     limit: int
     history_from: int
+    protocol: int
     counts: Counts = field(default_factory=Counts)
     outcomes: list[TrialOutcome] = field(default_factory=list)
     episodes: dict[bool, list[TrialEpisode]] = field(default_factory=lambda: {False: [], True: []})
@@ -214,6 +216,10 @@ class Report:
                 "It assumes that the rule was accepted when the period began, and that a mirror"
                 " triggered it without delay, up to the period's end or now."
             )
+        if self.protocol >= old_data.SINCE_PROTOCOL and any(map(old_data.commands, rule.actions)):
+            yield "For old samples, the ledger leaves out the commands and desired values."
+        if self.protocol >= old_data.SINCE_PROTOCOL and second.silent and not self.by_own_times:
+            yield "An old sample ends a silence in this replay, but not on the ledger."
         if rule.kind is RuleKind.DERIVE and second.terms.binds:
             yield "It assumes that no later rule derives the same property, which makes this fail."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:

@@ -280,6 +280,15 @@ def test_a_duration_that_fails_on_a_correction_shows_the_new_value(plant):
     assert plant.readings("doubt") == [(1, (20, 20))]
 
 
+def test_a_firing_that_only_sends_what_old_samples_left_out_shows_the_fresh_sample(tmp_path):
+    with Plant(tmp_path / "mirror.sqlite") as plant:
+        plant.upgrade(3)
+        plant.adopt("owed", "when telemetry.t > 8 then raise warm send stop within 5m")
+        plant.record("owed", 0, 1, 9)
+        plant.run(op.record("owed", {"t": [(plant.chain.now_us, 12)]}))
+        assert [each[1] for each in plant.readings("owed")] == [(1, 9), (9, 12)]
+
+
 def test_a_reader_of_one_path_learns_only_what_that_path_says(plant):
     plant.adopt("hoist", "follows the twin when telemetry.t > 8 then raise hot set x = 1 on holds")
     plant.run(op.create_twin("secret"), op.relate("hoist", "holds", "secret"))
