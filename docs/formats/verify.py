@@ -706,7 +706,7 @@ CORRECTION_KEY = TOTALS_KEY.replace("totals/", "correction/") + r"/#[1-9][0-9]*"
 STATE_KEY = (
     rb"(consortium|configuration|protocol|allowances|proposals|approvals|private-twins)\Z"
     rb"|(identity|proposal|recovery|allowance-used|private-twin|twin-number|private-models"
-    rb"|collection|collection-change|collection-day|former-terms|former-fleet|unseen"
+    rb"|collection|collection-change|collection-day|former-terms|former-fleet|unseen|skipped"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
     rb"|correction|recount|fleet|relationship-types|approval|open-approvals"

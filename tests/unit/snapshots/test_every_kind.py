@@ -8,6 +8,7 @@ import pytest
 
 from scripts.benchmark.chain import NODE, Chain
 from tests.support.execution import chain as memory
+from tests.support.execution.contracts import ruled, samples
 from tests.support.execution.fuzzing import execute
 from tests.support.execution.new_kinds import leaving_every_new_kind
 from tests.support.execution.protocol_2 import upgraded
@@ -15,7 +16,7 @@ from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import MODEL, adopt, fired
 from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import mixed_blocks, populated
-from tests.support.ledger.wire import create, set_
+from tests.support.ledger.wire import create, relate, retire, set_
 from tests.support.storage.snapshots import Logged, joined_by_snapshot
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
@@ -73,7 +74,7 @@ def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path,
         kinds |= join_and_audit(logged, tmp_path / str(seed), last=30)
         events |= {e.kind for done in logged.blocks for r in memory.judged(done) for e in r.events}
     absent = {kind.prefix for kind in TABLE.kinds} - kinds
-    others = (*NOT_OF_TWINS, b"allowance", *OF_PRIVATE_SERIES)
+    others = (*NOT_OF_TWINS, b"allowance", b"skipped", *OF_PRIVATE_SERIES)
     assert not [prefix for prefix in absent if not prefix.startswith(others)]
     assert {EventKind.TWIN_MIGRATED, EventKind.COMMAND_ANSWERED, EventKind.RELATED} <= events
 
@@ -90,6 +91,16 @@ def test_so_it_does_under_rules_of_the_second_edition(tmp_path: Path, seeds: Ite
             execute(logged, payload, EntryKind.BLOCK)
         kinds |= join_and_audit(logged, tmp_path / str(seed), last=15)
     assert {b"families/", b"followed/", b"watch/", b"fan-out/"} <= kinds
+
+
+@pytest.mark.slow
+def test_so_it_does_after_a_rule_has_left_out_a_command_and_skipped_a_twin(tmp_path: Path):
+    rule = "when telemetry.t > 1 then send stop within 1m set bad = true on each includes"
+    logged = ruled(rule, chain=Logged(), protocol=3)
+    logged.submit(create("part"), relate("pump", "includes", "part"), retire("part"))
+    assert logged.submit(samples(t={0: 2})).firings[0].has_left_out
+    logged.submit(op.trigger_rule("utility/a", "pump"))
+    assert {b"skipped/", b"watch/"} <= join_and_audit(logged, tmp_path / "0", last=1)
 
 
 @pytest.mark.slow

@@ -6,9 +6,12 @@ from tests.support.execution.chain import START_US
 from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ruled, samples
 from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopt, reported
+from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import create, relate, set_, update
 from tests.support.reference.comparison import Both
 from twinledger.client.operations import trigger_rule
+from twinledger.ledger.errors import Code
+from twinledger.node.services.before_protocol_3 import check_snapshot
 from twinledger.twins.series.corrections import SampleChange
 
 STOP = "when telemetry.t > 100 then send stop within 5m raise hot"
@@ -157,3 +160,11 @@ def test_old_samples_neither_put_off_a_silence_nor_end_it():
     assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
     at(chain, 510, live(t={505: 1}))
     assert raised(at(chain, 566, TRIGGER), START_US) == [("quiet", 565, None)]
+
+
+def test_an_older_program_is_refused_a_memory_with_a_debt_which_it_could_not_read():
+    chain = under_3(STOP)
+    check_snapshot(chain.state)
+    chain.submit(samples(t={0: 130}))
+    with refused(Code.PROTOCOL_UNKNOWN):
+        check_snapshot(chain.state)
