@@ -2,5 +2,5 @@
 
 Read in this order: shapes (the plants), senders (their clients), site (the processes and what they
 use), probes (the method), postgres (the same rows by COPY), consortium and private (private
-series), main (the tables). The turns with a commit are those of ``targets``.
+series), alarms (rules), main (the tables). The turns with a commit are those of ``targets``.
 """

@@ -23,6 +23,17 @@ _YEAR_HOURS: Final = 365 * 24
 _WIDE: Final = "young.360.batcher."
 _SIX: Final = "young.360.outbox."
 
+_ALARMS: Final = (
+    ("cost", "plain_us", "mirror's CPU for a {} sample without rules, µs", None),
+    ("cost", "ruled_us", "with a rule on each twin, µs", None),
+    ("cost", "added", "the share that the rules add", Goal(0.5, True, False)),
+    ("cost", "delay_s", "from its samples until it has their alarms, s", None),
+    ("cost", "delay_worst_s", "the longest, s", Goal(2, True, False)),
+    ("late", "month_ms", "mirror's CPU for a late {} sample in a month, ms", None),
+    ("late", "year_ms", "in a year, ms", None),
+    ("late", "ratio", "the year's over the month's", Goal(1.2, True, False)),
+)
+
 _GOALS: Final = (
     Row(
         "goals", _WIDE + "mirror_bytes", "mirror's bytes for a wide sample", Goal(150, True, False)
@@ -67,6 +78,11 @@ _GOALS: Final = (
     Row("private-endurance", "ranking_s", "ranking all twins then, s"),
     Row("private-endurance", "peak_mb", "the largest process, MB", Goal(1_000, True, False)),
     Row("private-endurance", "growth", "its last quarter over its second", Goal(1.1, True, False)),
+    *(
+        Row(f"alarms-{probe}-{kind}", figure, title.format(kind), goal)
+        for kind in ("public", "private")
+        for probe, figure, title, goal in _ALARMS
+    ),
 )
 """They were set against release 1.1.0."""
 _DETAILS: Final = tuple(

@@ -16,6 +16,7 @@ import asyncio
 from contextlib import ExitStack
 from functools import partial
 from importlib import import_module
+from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
 from statistics import fmean
@@ -101,6 +102,14 @@ def _private(name: str, folder: Path, scale: Scale) -> Named:
     return Named(asyncio.run(measure(folder, scale)))
 
 
+def _alarms(name: str, is_private: bool, folder: Path, scale: Scale) -> Named:
+    """Nor has a commit without episodes."""
+    if find_spec("twinledger.mirror.episodes") is None:
+        return {}
+    measure = getattr(import_module(f"{__package__}.alarms"), name)
+    return Named(asyncio.run(measure(folder, scale, is_private=is_private)))
+
+
 PROBES: Final = {
     "goals": _probe([CASES[0]._replace(senders=("batcher", "outbox"))], ["young"] * _GOAL_TURNS),
     **{name: _probe([it for it in CASES if it.shape == name], [*AGES]) for name in SHAPES},
@@ -108,5 +117,10 @@ PROBES: Final = {
     **{
         f"private-{name}": Probe(partial(_private, name))
         for name in ("cost", "peak", "proof", "endurance")
+    },
+    **{
+        f"alarms-{name}-{kind}": Probe(partial(_alarms, name, kind == "private"))
+        for name in ("cost", "late")
+        for kind in ("public", "private")
     },
 }

@@ -2,6 +2,7 @@
 # ruff: noqa: S608 - only the names of the schema's tables and columns become part of a statement
 
 from collections.abc import Iterable, Sequence
+from functools import cache
 from itertools import chain
 from typing import Any, Final
 
@@ -35,10 +36,9 @@ def insert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
 
 def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
     """Adds or replaces rows. No key may occur twice among them."""
-    others = (each.name for each in table.columns if not each.primary_key)
-    assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
-    action = f"UPDATE SET {assignments}" if assignments else "NOTHING"
-    replacing = f"ON CONFLICT ({_names(table.primary_key)}) DO {action}"
+    if not rows:
+        return
+    replacing = _replacing(table)
     if is_sqlite(connection):
         _insert_into_sqlite(connection, table, rows, replacing)
         return
@@ -117,7 +117,7 @@ def _insert_into_sqlite(
     The driver looks for an adapter for each None and each `bytes`, but not for a `bytearray`.
     """
     driver, size = driver_of(connection), _ROWS_IN_A_STATEMENT
-    start = f"INSERT INTO {table.name} ({_names(table.columns)}) VALUES"
+    start = _insertion(table).rpartition(" (")[0]
     whole = len(rows) - len(rows) % size
     for first in range(0, whole, size):
         marks, bound = [], list[Iterable[Any]]()
@@ -137,6 +137,15 @@ def _insert_into_sqlite(
     _execute_many(connection, f"{_insertion(table)} {replacing}", rows[whole:])
 
 
+@cache
+def _replacing(table: Table) -> str:
+    others = (each.name for each in table.columns if not each.primary_key)
+    assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
+    action = f"UPDATE SET {assignments}" if assignments else "NOTHING"
+    return f"ON CONFLICT ({_names(table.primary_key)}) DO {action}"
+
+
+@cache
 def _insertion(table: Table) -> str:
     marks = ", ".join("?" * len(table.columns))
     return f"INSERT INTO {table.name} ({_names(table.columns)}) VALUES ({marks})"

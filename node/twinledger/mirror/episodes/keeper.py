@@ -119,6 +119,11 @@ class Keeper:
         """The twins that lack a track, since there are too many."""
         return len(self._roster.crowded) if self._roster else 0
 
+    @property
+    def needs_lake(self) -> bool:
+        """Whether it takes a block only after the lake has."""
+        return bool(self._roster and self._roster.needs_lake)
+
     def _is_needed(self, view: View) -> bool:
         """A recovery may have cut off all rules or private series, and left their episodes."""
         has_rules = bulk.all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1")
@@ -251,7 +256,8 @@ class Keeper:
             step.failures = troubles.failures_so_far(step.view)
         troubles.note_failures(table, step.failures)
         periods = defaultdict[Track, list[tuple[int, int]]](list, {it: [] for it in self._raised})
-        for track, as_recorded, from_us, to_us, pieces in step.scanned:
+        doubtful = {it.track for it in step.scanned if not it.is_plain}
+        for track, as_recorded, from_us, to_us, pieces, _ in step.scanned:
             periods[track].append(Layer(store, track, as_recorded).splice(from_us, to_us, pieces))
         self._raised = set()
         for track, own in periods.items():
@@ -260,7 +266,7 @@ class Keeper:
                 self._raised.add(track)
             if track.judged_version != judged_version:
                 roster.changed.add(track)
-            for period in own:
+            for period in own if track in doubtful else ():
                 troubles.note_stretches(table, track, *period)
         self._settle(table, step.closed)
         bulk.upsert(

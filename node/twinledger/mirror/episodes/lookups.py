@@ -21,8 +21,8 @@ _HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
 
 def summed(episodes: Sequence[Episode]) -> Episode | None:
     """Returns the figures of some episodes in order, as those of one."""
-    if not episodes:
-        return None
+    if len(episodes) <= 1:
+        return episodes[0] if episodes else None
     worst = max(episodes, key=lambda it: (it.peak is not None, it.score))
     return episodes[-1]._replace(
         start_us=episodes[0].start_us,

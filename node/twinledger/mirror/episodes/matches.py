@@ -238,8 +238,8 @@ class _Period:
         if not (known or firings or self._is_news(anchor, free_us)):
             return None
         alarm = match.rows[0] if match.rows else self._new(anchor.start_us)
-        alarm = alarm._replace(verdict=Verdict.AGREED if firings else Verdict.MISSED, firings=0)
-        alarm = self._with_figures(alarm, anchor.start_us, anchor.to_us)
+        verdict = Verdict.AGREED if firings else Verdict.MISSED
+        alarm = self._with_figures(alarm, anchor.start_us, anchor.to_us, verdict=verdict, firings=0)
         if firings:
             alarm = _fired(alarm, firings)
             if any(it.state == AlarmState.OPEN for it in known[1:]):  # a closed part hides no other
@@ -301,14 +301,14 @@ class _Period:
         alarm = table.arisen(alarm, min(height, table.view.height))
         return alarm._replace(known_us=max(alarm.known_us, due_us))
 
-    def _with_figures(self, alarm: Alarm, from_us: int, to_us: int) -> Alarm:
+    def _with_figures(self, alarm: Alarm, from_us: int, to_us: int, **figures: Any) -> Alarm:
         """Returns an alarm with the figures of a period, and those before any correction."""
         current, recorded = (
             lookups.summed(each[_among(each, from_us, to_us)])
             for each in (self._current, self._recorded)
         )
         both = [it for it in (current, recorded) if it]
-        figures: dict[str, Any] = {it: getattr(current, it, None) for it in _FIGURES}
+        figures |= {it: getattr(current, it, None) for it in _FIGURES}
         figures |= {
             it: getattr(current, it, 0) for it in ("moment_us", "last_height", "peak_height")
         }

@@ -4,11 +4,11 @@ An episode's figures do not depend on where it was cut into pieces. So a late sa
 readings of one piece, however long its episode is.
 """
 
-from collections.abc import Iterable, Iterator
-from copy import copy
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, fields
 from enum import StrEnum
-from typing import Final, NamedTuple
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes.conditions import Condition
@@ -72,6 +72,10 @@ class Piece:
     last_height: int = 0
     height: int = 0
 
+    def copy(self) -> "Piece":
+        """Returns an equal one, several times as fast as `copy.copy`."""
+        return Piece(*FIELDS(self))
+
     def note_moments(self, count: int, last_us: int, first: int, last: int, greatest: int) -> None:
         """Adds later moments, with their heights."""
         self.moments += count
@@ -114,6 +118,9 @@ class Piece:
             self.note_peak(later.score, later.peak, later.peak_us, later.peak_height)
         self.gaps += later.gaps
         self.gap_us += later.gap_us
+
+
+FIELDS: Final[Callable[[Piece], tuple[Any, ...]]] = attrgetter(*(it.name for it in fields(Piece)))
 
 
 class Episode(NamedTuple):
@@ -164,7 +171,7 @@ def joined(pieces: Iterable[Piece]) -> list[Piece]:
         if result and result[-1].is_continued_by(each):
             result[-1].extend(each)
         else:
-            result.append(copy(each))
+            result.append(each.copy())
     return result
 
 

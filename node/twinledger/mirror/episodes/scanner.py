@@ -108,6 +108,28 @@ class Scanner:
         self._pass(until_us, work_max)
         return self._end(self.wake_us if self.wake_us < until_us else to_us)
 
+    def stays_false(self, reading: Reading) -> bool:
+        """Takes a later sample if the condition is false before and after it, as it mostly is.
+
+        This is a short cut: if it returns False, nothing has changed, and `scan` must take it.
+        """
+        time_us, column, value, height = reading
+        values, earlier = self.values, self.values.get(column, MISSING)
+        if (
+            self.outcome is not _FALSE
+            or not self.condition.is_plain
+            or self._ties
+            or time_us <= self.time_us
+            or not (height and column.startswith(SERIES_PREFIX))
+        ):
+            return False
+        values[column], self.budget.used = value, 0
+        if self._evaluate() is not _FALSE:
+            values[column] = earlier
+            return False
+        self.time_us = self._times_us[column] = time_us
+        return True
+
     def _is_spent(self, work_max: int) -> bool:
         return self.budget.used > work_max and self.time_us >= self._from_us
 

@@ -26,17 +26,21 @@ _AT_REST: Final = ("", State.ARMED)
 
 
 class Scan(NamedTuple):
-    """The new pieces of a period."""
+    """The new pieces of a period. If it `is_plain`, no stretch in it was or is unchecked."""
 
     track: Track
     as_recorded: bool
     from_us: int
     to_us: int
     pieces: list[Piece]
+    is_plain: bool = False
 
 
 def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list[Scan]:
     """Takes a track's new readings, or only the passing of time. Most change nothing."""
+    is_live = len(new) == 1 and not track.is_corrected and False in track.scanners
+    if is_live and track.scanners[False].stays_false(new[0]):
+        return []
     new.sort(key=_TIME)
     is_overdue = track.idle_wake_us <= now_us and not new
     if (
@@ -57,7 +61,8 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
             roster.touch(track)
         spans = [(it.start_us, it.end_us, it.state) for it in pieces]
         if state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
-            result.append(Scan(track, as_recorded, from_us, to_us, pieces))
+            is_plain = {state, *(it.state for it in pieces)} <= {"", State.HELD}
+            result.append(Scan(track, as_recorded, from_us, to_us, pieces, is_plain))
     return result
 
 

@@ -3,13 +3,12 @@
 import asyncio
 import logging
 import time
-from collections.abc import Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
-from typing import Any, Final, NoReturn
+from typing import Final, NoReturn
 
-from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
+from twinledger.client.internal.connection import end_if_cancelled
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
@@ -23,7 +22,8 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import LakeAccess, View
 
 _REST_SECONDS: Final = 0.2
-_IDLE_SECONDS: Final = 2.0
+_LAGGING_SECONDS: Final = 1.0
+_IDLE_SECONDS: Final = 20.0
 _RETRY_SECONDS_MAX: Final = 30.0
 
 _logger = logging.getLogger(__name__)
@@ -75,7 +75,7 @@ async def _keep(
     follower, heard_us, retry_s = mirror.follower, None, _REST_SECONDS
     while True:
         await follower.tracker.wait_beyond(-1)
-        progress, lake_height = follower.progress, follower.lake.head.height
+        progress, lake_head = follower.progress, follower.lake.head
         is_in_touch = progress.caught_up and progress.node and not progress.error
         now_us, lags = mirror.now_us(), bool(progress.lag or not is_in_touch)
         heard_us, began_s = (heard_us or now_us) if is_in_touch else None, time.monotonic()
@@ -97,10 +97,13 @@ async def _keep(
         follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
         if not has_more:
-            waits = [follower.tracker.wait_for_other(progress.height)]
-            if keeper is keepers.both[1]:
-                waits.append(follower.lake.wait_for_height(lake_height + 1))
-            await _first_of(waits, (keeper.wake_us - mirror.now_us()) / SECOND_US)
+            due_s = (keeper.wake_us - mirror.now_us()) / SECOND_US
+            with suppress(TimeoutError):  # while it lags, its clock stands still
+                async with asyncio.timeout(_LAGGING_SECONDS if lags else min(due_s, _IDLE_SECONDS)):
+                    if keeper.needs_lake:
+                        await follower.lake.wait_for_other(lake_head)
+                    else:
+                        await follower.tracker.wait_for_other(progress.height)
 
 
 def _without_values(raised: Exception) -> LedgerError:
@@ -121,11 +124,3 @@ def _problem(keeper: Keeper, error: LedgerError | None) -> str | None:
             " pairs of a rule and a twin. Withdraw rules that you do not need, and restart it."
         )
     return None
-
-
-async def _first_of(waits: list[Coroutine[Any, Any, None]], seconds: float) -> None:
-    tasks, timeout = [*map(asyncio.create_task, waits)], min(seconds, _IDLE_SECONDS)
-    try:
-        await asyncio.wait(tasks, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        await cancel_and_wait(*tasks)

@@ -2,9 +2,7 @@
 # ruff: noqa: S608 - only constants become part of a statement
 
 import json
-from copy import copy
-from dataclasses import dataclass, fields, replace
-from operator import attrgetter
+from dataclasses import dataclass
 from typing import Any, Final
 
 from sqlalchemy import Connection, Table
@@ -15,7 +13,7 @@ from twinledger.mirror.episodes.pieces import END_US, Episode, Piece, State, epi
 from twinledger.mirror.episodes.tracks import Track
 
 OF_LAYER: Final = "twin_id = ? AND rule = ? AND as_recorded = ?"
-_FIGURES: Final = attrgetter(*(it.name for it in fields(Piece)[2:]))
+_JSON: Final = json.JSONEncoder(separators=(",", ":"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,17 +45,20 @@ class Layer:
     def splice(self, from_us: int, to_us: int, new: list[Piece]) -> tuple[int, int]:
         """Stores the pieces of a period. Returns the period of the episodes that it has remade."""
         first_us, last_us = from_us, to_us
-        for each in self.episodes(from_us - 1, to_us + 1):
+        for each in (touched := self.episodes(from_us - 1, to_us + 1)):
             first_us, last_us = min(first_us, each.start_us), max(last_us, each.to_us)
         for each in self.episodes(last_us, last_us + 1) if to_us < last_us < END_US else ():
             last_us = each.to_us  # a dropout may now join it to an earlier one
+            touched.append(each)
         prefix = self.track.prefixes.pop(self.as_recorded, None)
         kept = (
             [prefix] if prefix and prefix.start_us == first_us and prefix.end_us < from_us else []
         )
         old = self._pieces(kept[0].end_us if kept else first_us - 1, last_us)
         old = [it for it in old if it.end_us > first_us or it.state == State.ARMED]
-        left = [replace(it, end_us=min(it.end_us, from_us)) for it in old if it.start_us < from_us]
+        left = [it.copy() for it in old if it.start_us < from_us]
+        for it in left:
+            it.end_us = min(it.end_us, from_us)
         right = [
             it
             if it.start_us >= to_us
@@ -68,7 +69,7 @@ class Layer:
         every = _coalesced([*left, *new, *right])
         self._replace(episode_schema.pieces, [*map(_row, old)], [*map(_row, every)])
         episodes = [*episodes_of(self.track.inputs.condition, kept + every)]
-        self._replace(episode_schema.episodes, self.episodes(first_us, last_us), episodes)
+        self._replace(episode_schema.episodes, touched, episodes)
         if last_us == END_US and not self.track.inputs.condition.silent:
             for summed in joined(kept + every[:-2])[-1:]:
                 self.track.prefixes[self.as_recorded] = summed
@@ -93,12 +94,11 @@ class Layer:
 
 def episode_of(row: Any) -> Episode:
     """Returns a row of `episodes`."""
-    it = Episode(*row[3:])
-    return it._replace(confirmed=bool(it.confirmed), lasted=bool(it.lasted))
+    return Episode._make((*row[3:11], bool(row[11]), bool(row[12]), *row[13:]))  # SQLite has ints
 
 
 def _row(piece: Piece) -> tuple[int, int, str]:
-    return piece.start_us, piece.end_us, json.dumps(_FIGURES(piece), separators=(",", ":"))
+    return piece.start_us, piece.end_us, _JSON.encode(pieces.FIELDS(piece)[2:])
 
 
 def _coalesced(every: list[Piece]) -> list[Piece]:
@@ -112,5 +112,5 @@ def _coalesced(every: list[Piece]) -> list[Piece]:
         ):
             last.extend(each)
         else:
-            result.append(copy(each))
+            result.append(each.copy())
     return result

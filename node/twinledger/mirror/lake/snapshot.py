@@ -390,6 +390,11 @@ class Lake:
         while self.head.height < height:
             await self._changed.wait()
 
+    async def wait_for_other(self, head: Head) -> None:
+        """Waits until the writer has come to another head."""
+        while self.head == head:
+            await self._changed.wait()
+
     def note(self, head: Head) -> None:
         """Records the writer's progress, and wakes those who wait."""
         if head != self.head:
