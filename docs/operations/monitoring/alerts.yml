@@ -49,6 +49,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror cannot trigger a rule. `twinledger mirror status` says why.
+      - alert: TwinledgerAlarmsUnchecked
+        expr: twinledger_mirror_alarms_problem == 1 or twinledger_mirror_alarms_lag_blocks > 100
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror does not compare readings with rules, so alarms are late. See `twinledger mirror status`.
       - alert: TwinledgerReplayFails
         expr: twinledger_mirror_replay_problem == 1
         for: 15m
