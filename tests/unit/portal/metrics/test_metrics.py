@@ -18,6 +18,7 @@ from twinledger.client.records.chain import Growth, NodeRole, NodeStatus, PeerSt
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.progress import (
+    EpisodesReport,
     OutputReport,
     PastReport,
     Phase,
@@ -71,6 +72,7 @@ EVERYTHING = Progress(
     growth=GROWTH,
     lake=LakeReport(37),
     tables=TablesReport(36),
+    episodes=EpisodesReport(35, 2),
 )
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503", 4),), None, 5, "full")
@@ -297,6 +299,7 @@ TROUBLES = {
     "PoolFull": {"twinledger_node_pool_transactions": "95x40"},
     "ClockWrong": {"twinledger_node_clock_ahead_seconds": "-5+0x40"},
     "CertificateExpires": {'twinledger_node_tls_certificate_left_seconds{node="a"}': "86400x40"},
+    "AlarmsUnchecked": {"twinledger_mirror_alarms_lag_blocks": "101x40"},
     "LakeDelayed": {"twinledger_mirror_iceberg_problem": "1x40"},
     "KafkaProblem": {'twinledger_kafka_problems{code="MESSAGES_LOST"}': "1x40"},
     "BackupOld": {"twinledger_node_backup_timestamp_seconds": "-200000+0x40"},
