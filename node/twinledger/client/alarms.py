@@ -145,7 +145,7 @@ async def _may_lack_event(
     for rule in await twin_rules.reported(writer.session, twin.id, timeout_seconds):
         raised = {it.raise_event.name for it in rule.definition.when.actions} | {NOTICE_FAILED}
         second = read_definition(rule.definition).second
-        if survey.name in raised and (has_news or (second and second.is_timed)):
+        if survey.name in raised and (has_news or (second and second.is_restless)):
             return True
     return False
 

@@ -398,6 +398,7 @@ def test_no_address_breaks_a_page(site, page):
         *("/rules?after=@", "/rules/@/@", "/rules/utility/cold?version=@"),
         *("/rules/utility/cold?twin=@", "/rules/utility/cold?after=@"),
         *("/alarms?twin=@", "/alarms?name=@&show=closed", "/alarms?rule=@", "/alarms?after=@"),
+        *("/rules/utility/cold/episodes?twin=@", "/rules/utility/cold/episodes?from=@"),
         *("/alarms?model=@", "/alarms?owner=@", "/rules/utility/cold?reached=@"),
         *("/rules/utility/cold?cause=@", "/models/@", "/models?after=@", "/map?q=model=@"),
         *(f"/models/{CHARGER}?from=@", "/graph?twin=van-1&q=@&skip_retired=@"),

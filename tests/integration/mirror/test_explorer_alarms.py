@@ -42,7 +42,8 @@ RULES = {
     "over": "when telemetry.t > related(feeds).most then raise over",
 }
 PAGES = {
-    "/": "6 open alarms",
+    "/": "7 open alarms",
+    "/alarms?name=rule-failed": "The rule utility/recall@1 has skipped related twins",
     "/alarms": f"{MARKUP} ({MARKUP})",
     "/alarms?name=rule-unrelated": "was removed through which the rule utility/limit@1",
     "/alarms?twin=lot&name=warm": "lot: warm (9.5)",
@@ -51,6 +52,9 @@ PAGES = {
     "/twins/lot": "Finished: 2 of 3, 1 refused",
     "/twins/lot?at=now": "True since",
     "/twins/part-3": "now, whatever time the slider shows",
+    "/alarms?twin=lot&name=warm&show=dismissed": "No dismissed alarm",
+    "/rules/utility/warm/episodes": "The condition of utility/warm held for 2 minutes.",
+    "/rules/utility/warm/episodes?twin=lot": "9.5",
     "/rules/utility/warm": "t went from 1 to 9.5",
     "/rules/utility/over": "most of the twin at “feeds” was 10",
     "/rules/utility/recall?failed=true": "failed for lot, on the related twin part-2",

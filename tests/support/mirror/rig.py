@@ -28,6 +28,7 @@ from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.episodes.service import keep_episodes
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.reading.mirror import Mirror
@@ -229,9 +230,8 @@ def _running(
     async def run() -> None:
         started.set_result(asyncio.get_running_loop())
         await mirror.follower.open()
-        tasks = [
-            asyncio.create_task(each) for each in (mirror.follower.run(), server.serve(app, port))
-        ]
+        work = mirror.follower.run(), keep_episodes(mirror), server.serve(app, port)
+        tasks = [*map(asyncio.create_task, work)]
         await stop.wait()
         await cancel_and_wait(*tasks)
         if signer:

@@ -50,7 +50,8 @@ def test_only_the_commands_of_servers_fail_to_load_without_the_modules_of_unix()
     refused = subprocess.check_output([sys.executable, "-c", LOAD_ALL], text=True).splitlines()
     of_nodes = "setup", "init", "check", "run", "rotate-key", "backup", "restore", "audit", "drill"
     assert set(refused) == {
-        *("devnet", "demo", "prediction", "publish", "rule try", "alarm list", "mirror compact"),
+        *("devnet", "demo", "prediction", "publish", "rule try", "mirror compact"),
+        *(f"alarm {each}" for each in ("list", "time", "episodes")),
         *("mirror seal", "mirror retire", "mirror adopt-lake", "mirror drop-lake"),
         *(f"node {each}" for each in of_nodes),
         *(f"mirror {each}" for each in ("run", "status", "check", "login", "token", "webhook")),

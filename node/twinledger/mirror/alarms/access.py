@@ -7,7 +7,6 @@ only for those who may read each sample that has a part in it.
 from functools import partial
 
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.sources import Inputs, inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
@@ -41,15 +40,6 @@ def reads_event(view: View, row: Alarm) -> bool:
     """Returns whether the reader may read the events of an alarm's twin and name."""
     key = f"{EVENTS}/{row.name}"
     return view.visibility.whole or view.visibility.reads(TwinId(row.twin_id), key)
-
-
-def is_ahead(view: View, row: Alarm) -> bool:
-    """Returns whether a row rests on later blocks than the view has, as a private one may."""
-    if max(row.height, row.corrected_height) > view.newest_height:
-        return True
-    query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND version = ?"
-    closing = row.twin_id, row.closed_version
-    return bool(row.closed_version) and not all_rows(view.connection, query, *closing)
 
 
 def sees_private(view: View, row: Alarm) -> bool:

@@ -8,7 +8,7 @@ from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
-from twinledger.mirror.alarms import changes, exposure, queries, sentences
+from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
 from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
 from twinledger.twins.access_rules import Permission
@@ -146,18 +146,16 @@ def test_who_is_no_reader_gets_the_same_warning_with_and_without_a_private_alarm
     def answers():
         page = ask(private, queries.page, identity=GUEST)
         count = ask(private, queries.open_count, identity=GUEST)
-        news, _ = ask(private, changes.since, 0, 10, is_private=True, identity=GUEST)
-        return page.items, page.warnings, count, news
+        return page.items, page.warnings, count
 
     quiet = answers()
     private.send(spell(1, 20, 12.25))
     warning = "Not fully checked, since the readings are private: box."
-    assert answers() == quiet == ((), (warning,), (0, False), [])
+    assert answers() == quiet == ((), (warning,), (0, False))
     assert ask(private, queries.page).warnings == ()
-    (change,), sequence = ask(private, changes.since, 0, 10, is_private=True)
-    assert sequence == ask(private, changes.newest_sequence, is_private=True)
-    bare = str(without_private_values(change.alarm))
-    assert ("12.25" in str(change.alarm), "12.25" in bare, str(at(11)) in bare) == (
+    (alarm,) = listed(private)
+    bare = str(without_private_values(alarm))
+    assert ("12.25" in str(alarm), "12.25" in bare, str(at(11)) in bare) == (
         True,
         False,
         False,

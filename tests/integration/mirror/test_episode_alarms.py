@@ -1,0 +1,96 @@
+"""Alarms that only a mirror has, from a real node to the command line and REST."""
+
+import json
+from collections.abc import Iterator
+
+import pytest
+import requests
+
+from tests.support.cli.user import WITHIN_S, User, until
+from tests.support.mirror.mirror_run import MirrorRun
+from tests.support.nodes.devnets import running_devnet
+from twinledger.client import connect_sync
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.limits import DAY_US, MINUTE_US
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+
+START_US = 20_500 * DAY_US
+RULE = 'rule cold for model "Box" when telemetry.heat > 8 for 10m then raise warm'
+
+
+@pytest.fixture(scope="module")
+def mirror(tmp_path_factory) -> Iterator[MirrorRun]:
+    folder = tmp_path_factory.mktemp("episodes")
+    with (
+        running_devnet(folder / "D", protocol=3) as net,
+        MirrorRun(net.layout, folder / "mirror", "--sign") as mirror,
+    ):
+        with ledger_of(mirror) as ledger:
+            ledger.rules.add(RULE, accept=True)
+        yield mirror
+    assert [line for line in mirror.logged() if line["level"] == "error"] == []
+
+
+def ledger_of(mirror: MirrorRun):
+    return connect_sync(profile=mirror.layout.profile, identity=mirror.layout.identity(None))
+
+
+def rest(mirror: MirrorRun, path: str):
+    return json.loads(mirror.get(f"/api/v1{path}")[1])
+
+
+def await_open(mirror: MirrorRun, twin_id: str, *peaks: float):
+    def has_them() -> bool:
+        items = rest(mirror, f"/alarms?twin={twin_id}").get("items")
+        return items is not None and [it["episode"]["peak"] for it in items] == [*peaks]
+
+    until(has_them, f"{twin_id} has alarms with the peaks {peaks}")
+
+
+def excursion(mirror: MirrorRun, twin_id: str, hour: int, peak: float, **options):
+    """Twenty warm minutes, with dropouts that keep the ledger from firing."""
+    values = [None if it % 5 == 4 else peak for it in range(20)] + [4.0]
+    samples = [(START_US + (60 * hour + it) * MINUTE_US, x) for it, x in enumerate(values)]
+    with ledger_of(mirror) as ledger:
+        if not hour:
+            ledger.twins.create(twin_id, model="Box")
+        ledger.twins.record(twin_id, {"heat": samples}, **options)
+
+
+def test_the_printed_command_closes_a_private_alarm_and_no_later_one(mirror: MirrorRun):
+    user, devnet = User(TWINLEDGER_MIRROR__DIR=str(mirror.folder)), mirror.layout.path
+    excursion(mirror, "vial", 0, 12.25, readers=["member:utility"])
+    await_open(mirror, "vial", 12.25)
+    seen = user.type("alarm", "list", "--twin", "vial", "--devnet", devnet)
+    assert "20 minutes  12.25  over" in seen
+    excursion(mirror, "vial", 1, 30.5)
+    await_open(mirror, "vial", 30.5, 12.25)
+    assert "Closed the alarms warm of vial" in user.follow(Step.CLOSE_SEEN_ALARM, seen)
+    await_open(mirror, "vial", 30.5)
+    history = user.type("twin", "history", "vial", "--json", "--devnet", devnet)
+    assert ("close_alarm" in history, "12.25" in history) == (True, False)
+    user.type("alarm", "close", "vial", "warm", "--devnet", devnet)
+    await_open(mirror, "vial")
+    time = user.type("alarm", "time", "cold", "--twin", "vial", "--devnet", devnet)
+    assert "The condition of utility/cold held for 40 minutes." in time
+    assert "4 gaps" in user.type("alarm", "episodes", "cold", "vial", "--devnet", devnet)
+
+
+def test_a_program_closes_a_missed_alarm_by_its_version_and_only_once(mirror: MirrorRun):
+    excursion(mirror, "crate", 0, 9.5)
+    await_open(mirror, "crate", 9.5)
+    (alarm,) = rest(mirror, "/alarms?twin=crate")["items"]
+    assert (alarm["verdict"], alarm["firings"], alarm["holds"]) == ("missed", 0, False)
+    total = rest(mirror, "/rules/utility/cold/time-out-of-range?twin=crate")
+    (episode,) = rest(mirror, "/twins/crate/episodes/utility/cold")["items"]
+    assert (total["held_us"], episode) == (20 * MINUTE_US, alarm["episode"])
+
+    def close():
+        body = {"name": "warm", "through_version": alarm["version"]}
+        url = f"{mirror.url}/api/v1/twins/crate/alarms/close"
+        return requests.post(url, json=body, timeout=WITHIN_S)
+
+    assert close().ok
+    await_open(mirror, "crate")
+    assert "NO_OPEN_ALARM" in close().text
