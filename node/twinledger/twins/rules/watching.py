@@ -9,7 +9,7 @@ its duration has passed since the ledger heard of it. No writer can put that tim
 
 Under protocol 3 each firing has an `Age`, by which `old_data` decides what it leaves out.
 
-Execution and ``twinledger rule try`` both decide here. Nothing here needs a state.
+Execution and the SDK's rehearsal both decide here. Nothing here needs a state.
 """
 
 from __future__ import annotations

@@ -72,7 +72,7 @@ def questions(random, ledger):
         "map": lambda v: twins.values_at(v, series, **at),
         "list": lambda v: twins.page(v, filters.parse([("heat.gt", "45")]), columns=[series]),
         "span": facets.span,
-        "version": lambda v: past_values.value_at(v, twin_id, key, version, corrected=flag),
+        "version": lambda v: past_values.value_at(v, twin_id, key, version),
         "marks": lambda v: history.sample_marks(v, update(v), key, start_us),
         "outcomes": lambda v: Outcomes(v, *own).within(period, count),
         "outcome": lambda v: Outcomes(v, *own).latest(period, height),

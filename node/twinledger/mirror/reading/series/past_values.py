@@ -18,7 +18,7 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.deciding import entry_at, leaf_keys
+from twinledger.twins.rules.deciding import leaf_keys
 from twinledger.twins.rules.evaluating import MISSING
 
 
@@ -70,13 +70,6 @@ def holder_of(path: str, value_of: Callable[[str], object]) -> str:
     return next((key for key in leaf_keys(path)[1:] if value_of(key) is not MISSING), "")
 
 
-def read_path(path: str, value_of: Callable[[str], object]) -> object:
-    """Returns the value at a path as a rule reads it, or MISSING or UNKNOWN."""
-    key = holder_of(path, value_of)
-    value = value_of(key) if key else MISSING
-    return value if value is UNKNOWN else entry_at(value, key, path)
-
-
 def times_of_change(
     paths: Iterable[str],
     before: Callable[[str], object],
@@ -95,18 +88,11 @@ def times_of_change(
 
 
 def value_at(
-    view: View,
-    twin_id: str,
-    key: str,
-    version: int,
-    block_time_us: int = INT_MAX,
-    *,
-    corrected: bool = False,
+    view: View, twin_id: str, key: str, version: int, block_time_us: int = INT_MAX
 ) -> PastValue:
     """Returns a key's value after a version. Knowing that version's time saves work for series.
 
-    Later corrections of the samples count only if `corrected` is true. A series that was private by
-    then is missing, as it is for a rule.
+    Later corrections do not count. A series that was private by then is missing, as for a rule.
     """
     if _was_private(view, twin_id, key, version):
         return PastValue(MISSING)
@@ -119,11 +105,7 @@ def value_at(
     else:
         series, until = key.removeprefix(SERIES_PREFIX), (0, block_time_us + SAMPLE_LEAD_US_MAX + 1)
         need = Need(twin_id, until, Take.LAST, series=series, versions=range(version + 1))
-        table = (
-            sample_values.at_height(view, "value_at", [need])
-            if corrected
-            else sample_values.at_version(view, "value_at", need, version)
-        )
+        table = sample_values.at_version(view, "value_at", need, version)
         sample = table.c
         if row := view.row(
             select(sample.time_us, sample.version, sample.number, sample.json)
