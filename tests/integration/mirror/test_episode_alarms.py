@@ -1,7 +1,9 @@
 """Alarms that only a mirror has, from a real node to the command line and REST."""
 
 import json
+import sqlite3
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 import requests
@@ -94,3 +96,24 @@ def test_a_program_closes_a_missed_alarm_by_its_version_and_only_once(mirror: Mi
     assert close().ok
     await_open(mirror, "crate")
     assert "NO_OPEN_ALARM" in close().text
+
+
+def test_an_operator_sees_how_far_alarms_are_checked_and_repairs_them(mirror: MirrorRun):
+    user, file = User(), mirror.folder / "private-episodes.sqlite"
+    excursion(mirror, "crate", 0, 11.5)
+    excursion(mirror, "flask", 0, 13.75, readers=["member:utility"])
+    await_open(mirror, "crate", 11.5)
+    await_open(mirror, "flask", 13.75)
+    assert "checked up to height" in user.type("mirror", "status", *mirror.where)
+    assert mirror.metric("mirror_alarms_problem") == 0
+    user.type("mirror", "check", *mirror.where)
+    mirror.stop()
+    file.write_bytes(b"no database" * 100)
+    with closing(sqlite3.connect(mirror.folder / "mirror.sqlite", isolation_level=None)) as it:
+        it.execute("UPDATE episodes SET peak = 8.5 WHERE twin_id = 'crate'")
+    findings = user.attempt("mirror", "check", *mirror.where).stdout
+    assert ("crate utility/cold" in findings, file.name in findings) == (True, True)
+    assert "with the rules again" in user.type("mirror", "check", "--repair", *mirror.where)
+    mirror.start()
+    await_open(mirror, "flask", 13.75)
+    user.type("mirror", "check", *mirror.where)
