@@ -159,17 +159,22 @@ def _total(trial: Trial) -> str:
 
 
 def _episode_lines(trial: Trial) -> Iterator[str]:
-    if count := trial.episode_count:
-        lasting = f", {trial.lasting_episodes:,} of them long enough" * (
-            trial.lasting_episodes < count
-        )
-        yield f"Its condition held in {phrases.plural(count, 'episode')}{lasting}:"
+    count, over_total, rest = trial.episode_count, trial.twins_over_total, ""
+    if over_total is not None:
+        rest = f", enough in total on {phrases.plural(over_total, 'twin')}"
+    elif trial.lasting_episodes < count:
+        rest = f", {trial.lasting_episodes:,} of them long enough"
+    if count:
+        yield f"Its condition held in {phrases.plural(count, 'episode')}{rest}:"
     for it in trial.episodes:
         figures = [phrases.plural(round(it.minutes), "minute") + " so far" * (it.end_us is None)]
         if it.peak is not None:
             figures.append(f"peak {phrases.rounded(it.peak)} {it.unit}".rstrip())
         figures += [phrases.plural(it.gaps, "gap")] * (it.gaps > 0)
-        figures += ["unconfirmed"] * (not it.confirmed) if it.lasted else ["too short"]
+        if not it.lasted and over_total is None:
+            figures.append("too short")
+        elif not it.confirmed:
+            figures.append("unconfirmed")
         yield f"  {_stretch(it)}: {', '.join(figures)}"
     if count > len(trial.episodes):
         yield f"  ... and {count - len(trial.episodes):,} more; see --limit."

@@ -139,6 +139,7 @@ class Trial:
         lasting_episodes: How many of them have `lasted`.
         episodes: Some of them, by twin and time. Those that have `lasted` are chosen first.
         not_checked: The first stretches of which it is not known whether they have episodes.
+        twins_over_total: For `in total`, the twins whose episodes add up to it; else None.
     """
 
     text: str
@@ -162,3 +163,4 @@ class Trial:
     lasting_episodes: int = 0
     episodes: tuple[TrialEpisode, ...] = ()
     not_checked: tuple[UncheckedStretch, ...] = ()
+    twins_over_total: int | None = None

@@ -137,6 +137,7 @@ class Report:
             lasting_episodes=self.episode_counts[True],
             episodes=tuple(sorted(episodes, key=attrgetter("twin_id", "start_us"))),
             not_checked=tuple(self.not_checked),
+            twins_over_total=len(self.totals) if self.condition.in_total else None,
         )
 
     def remarks(self) -> Iterator[str]:
@@ -186,8 +187,6 @@ class Report:
             some = ", among them" if len(self.totals) > _NAMED_MAX else ":"
             twins = plural(len(self.totals), "twin")
             yield f"The episodes add up to the rule's total on {twins}{some} {times}."
-        elif self.condition.in_total:
-            yield "The episodes that were checked add up to the rule's total on no twin."
 
     def _clocks(self, second: Second) -> Iterator[str]:
         reads_now = self.condition.reads_now

@@ -78,9 +78,11 @@ def test_a_short_list_has_the_episodes_that_lasted_and_all_count_for_a_total(wor
     world.send([(-9, 9.0), (-8, 5.0), *SPELLS])
     (episode,) = tried(world, limit=1).episodes
     assert (episode.start_us, episode.minutes, episode.peak) == (at(5), 15, 12)
-    for total, end in (("17m", "23:56:00 UTC, box."), ("19m", "total on no twin.")):
-        trial = tried(world, f"when heat > 8 for {total} in total then raise spoilt")
-        assert [it.endswith(end) for it in trial.notes if "add up" in it] == [True]
+    over, under = (
+        tried(world, f"when heat > 8 for {it} in total then raise spoilt") for it in ("17m", "19m")
+    )
+    assert (over.twins_over_total, under.twins_over_total) == (1, 0)
+    assert [it.endswith("23:56:00 UTC, box.") for it in over.notes if "add up" in it] == [True]
 
 
 def test_a_rule_that_is_accepted_is_not_hidden_by_its_own_effects(world):
