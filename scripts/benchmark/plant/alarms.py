@@ -36,9 +36,11 @@ _POLL_SECONDS: Final = 0.02
 _AT_ONCE: Final = 500
 _STEP_SECONDS: Final = 10
 _WARM_UP_SENDS, _SENDS = 3, 10
-_CYCLE, _SPELL = 100, 5
+_CYCLE, _SPELL = 500, 10
 """Of so many readings of a twin, so many in a row are too high."""
 _SPELL_RULE: Final = "for 30s"
+_ALARM_READINGS: Final = 5
+"""So many span the rule's duration, although their times vary a little."""
 _LATE_RULES: Final = ("for 30m", "for 2h in total")
 _LATE_SAMPLES: Final = 20
 _READING_US: Final = 5 * MINUTE_US
@@ -187,7 +189,7 @@ async def cost(folder: Path, scale: Scale, *, is_private: bool) -> Named:
         async with _measuring(sites) as seconds:
             for number in range(_WARM_UP_SENDS, sends):
                 await send(number)
-        firsts = range(1, sends - _SPELL + 1)
+        firsts = range(1, sends - _ALARM_READINGS + 1)
         spells = sum((it + first) % _CYCLE == 0 for it in numbers.values() for first in firsts)
         if (alarms := sites[1].open_alarms()) < spells:
             raise click.ClickException(f"the mirror has {alarms} alarms for {spells} spells")

@@ -2,7 +2,7 @@
 # ruff: noqa: S608 - only numbers and constants become part of a statement
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -19,12 +19,14 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.effects import applied_operations
 from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.private.keys import SERIES_SHIFT
+from twinledger.twins.private.keys import SERIES_END, SERIES_SHIFT
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 READINGS_MAX = 100_000
 """The samples and updates of one step. More private ones are not read, but join the backlog."""
 _BLOCKS_MAX: Final = 2_000
+_LISTED_MAX = 200
+_NOBODY: Final[Mapping[Source, Track]] = {}
 _RESHAPING: Final = frozenset(
     {
         *(EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED),
@@ -53,6 +55,14 @@ def reshaped_twins(view: View, after_height: int) -> tuple[list[str], bool]:
     rows = all_rows(view.connection, query, after_height)
     losses = EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED
     return [it for it, _ in rows], any(kind in losses for _, kind in rows)
+
+
+def _may_be_among(series: str, numbers: Collection[int]) -> str:
+    """DuckDB is slow to read a long list, so a fleet's series go by their numbers in each twin."""
+    if len(numbers) <= _LISTED_MAX:
+        return among(series, sorted(numbers))
+    within = among(f"({series}) % {SERIES_END}", sorted({it % SERIES_END for it in numbers}))
+    return f"{series} BETWEEN {min(numbers)} AND {max(numbers)} AND {within}"
 
 
 class News:
@@ -144,17 +154,17 @@ class News:
         self._take_corrections(lake.corrections(None, after_height=self._after, height=height))
         table = lake.samples(None, after_height=self._after, height=height, as_recorded=True)
         series = f"slot >> {SERIES_SHIFT}"
-        table = f"(FROM {table} WHERE {among(series, sorted(readers))})"
+        table = f"(FROM {table} WHERE {_may_be_among(series, readers)})"
         rows = self._in_lake(
             f"SELECT {series}, {PRIVATE_COLUMNS} FROM {table} LIMIT {READINGS_MAX}"
         )
         if len(rows) < READINGS_MAX:
             for row in rows:
-                for source, track in readers[row[0]].items():
+                for source, track in readers.get(row[0], _NOBODY).items():
                     self.readings[track].append(reading_of(source, row[1:]))
             return
         for number, first_us, last_us in self._spans(table, DAY_US):
-            for source, track in readers[number].items():
+            for source, track in readers.get(number, _NOBODY).items():
                 self._roster.outdate(track, first_us, last_us + 1, source.column)
 
     def _in_lake(self, query: str) -> list[Any]:

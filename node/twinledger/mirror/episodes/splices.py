@@ -36,9 +36,9 @@ class Layer:
 
     def widened(self, from_us: int, to_us: int) -> tuple[int, int]:
         """Returns a period that cuts no piece's figures apart."""
-        for it in self._pieces(from_us, from_us + 1):
+        for it in self._pieces(from_us, from_us + 1).values():
             from_us = it.start_us if it.moment_us >= from_us else from_us
-        for it in self._pieces(to_us - 1, to_us):
+        for it in self._pieces(to_us - 1, to_us).values():
             to_us = it.end_us if it.moments else to_us
         return from_us, to_us
 
@@ -54,8 +54,11 @@ class Layer:
         kept = (
             [prefix] if prefix and prefix.start_us == first_us and prefix.end_us < from_us else []
         )
-        old = self._pieces(kept[0].end_us if kept else first_us - 1, last_us)
-        old = [it for it in old if it.end_us > first_us or it.state == State.ARMED]
+        stored = self._pieces(kept[0].end_us if kept else first_us - 1, last_us)
+        rows = [
+            row for row, it in stored.items() if it.end_us > first_us or it.state == State.ARMED
+        ]
+        old = [stored[it] for it in rows]
         left = [it.copy() for it in old if it.start_us < from_us]
         for it in left:
             it.end_us = min(it.end_us, from_us)
@@ -67,7 +70,7 @@ class Layer:
             if it.end_us > to_us
         ]
         every = _coalesced([*left, *new, *right])
-        self._replace(episode_schema.pieces, [*map(_row, old)], [*map(_row, every)])
+        self._replace(episode_schema.pieces, rows, [*map(_row, every)])
         episodes = [*episodes_of(self.track.inputs.condition, kept + every)]
         self._replace(episode_schema.episodes, touched, episodes)
         if last_us == END_US and not self.track.inputs.condition.silent:
@@ -75,9 +78,9 @@ class Layer:
                 self.track.prefixes[self.as_recorded] = summed
         return min([first_us, *(it.start_us for it in episodes[:1])]), last_us
 
-    def _pieces(self, from_us: int, to_us: int) -> list[Piece]:
-        rows = self._rows("episode_pieces", from_us, to_us)
-        return [Piece(it[3], it[4], *json.loads(it[5])) for it in rows if it[4] > from_us]
+    def _pieces(self, from_us: int, to_us: int) -> dict[tuple[int, int, str], Piece]:
+        rows = (it[3:] for it in self._rows("episode_pieces", from_us, to_us))
+        return {it: Piece(*it[:2], *json.loads(it[2])) for it in rows if it[1] > from_us}
 
     def _rows(self, table: str, from_us: int, to_us: int) -> list[Any]:
         query = f"""SELECT * FROM {table} WHERE {OF_LAYER}

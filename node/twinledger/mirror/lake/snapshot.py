@@ -391,8 +391,8 @@ class Lake:
             await self._changed.wait()
 
     async def wait_for_other(self, head: Head) -> None:
-        """Waits until the writer has come to another head."""
-        while self.head == head:
+        """Waits until the writer has taken in more than at an earlier head, or started over."""
+        while (self.head.version, self.head.height) == (head.version, head.height):
             await self._changed.wait()
 
     def note(self, head: Head) -> None:

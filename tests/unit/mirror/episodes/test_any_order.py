@@ -87,6 +87,7 @@ def chance(request, monkeypatch):
     monkeypatch.setattr(scans, "READINGS_MAX", chance.choice([4, 60]))
     monkeypatch.setattr(scans, "WORK_MAX", chance.choice([60, 10_000]))
     monkeypatch.setattr(news, "READINGS_MAX", chance.choice([6, 1_000]))
+    monkeypatch.setattr(news, "_LISTED_MAX", request.param % 2)
     return chance
 
 
