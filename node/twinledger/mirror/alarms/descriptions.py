@@ -28,10 +28,17 @@ from twinledger.twins.records import Origin
 from twinledger.twins.rules.records import version_name
 
 _ALARMS: Final = schema.alarms.c
-_SKIPPED: Final = (
-    "The rule {} has skipped related twins; its firings say why."
-    " Remove the cause, then finish with `rule trigger`."
-)
+_TROUBLES: Final = {
+    Kind.FAILURE: "The rule {} failed on this twin.",
+    Kind.RECALL: "The rule {} has skipped related twins; its firings say why."
+    " Remove the cause, then finish with `rule trigger`.",
+    Kind.UNSENT: "The condition of the rule {} holds, but the readings are too old for its command."
+    " Check the machine, and the clock of its device.",
+}
+_RESOLVED: Final = {
+    Kind.RECALL: "The rule {} has reached the twins that it had skipped.",
+    Kind.UNSENT: "The rule {} has sent its command, or its condition has ended.",
+}
 
 
 def of_event(view: View, twin_id: str, version: int) -> RaisedAlarm:
@@ -96,9 +103,7 @@ def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:
 def _unfired(view: View, row: Alarm) -> RaisedAlarm:
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
     rule = version_name(row.rule, row.rule_version)
-    trouble = {Kind.RECALL: _SKIPPED, Kind.FAILURE: "The rule {} failed on this twin."}
-    if row.state == AlarmState.RESOLVED:
-        trouble[Kind.RECALL] = "The rule {} has reached the twins that it had skipped."
+    trouble = _RESOLVED if row.state == AlarmState.RESOLVED else _TROUBLES
     source = TransactionId(b""), (IdentityName(rule),)
     return RaisedAlarm(
         twin_id=row.twin_id,

@@ -47,7 +47,7 @@ def status(alarm: RaisedAlarm) -> str:
         return "not borne out by the readings"
     if alarm.state is AlarmState.RESOLVED:
         return "finished"
-    if alarm.kind is Kind.RECALL or not alarm.rule:
+    if alarm.kind in (Kind.RECALL, Kind.UNSENT) or not alarm.rule:
         return ""
     spell, is_unchecked = alarm.episode, alarm.verdict is Verdict.NOT_CHECKED
     remarks = {

@@ -32,6 +32,8 @@ class Kind(StrEnum):
     """The rule could not be evaluated, or could not act."""
     RECALL = "recall"
     """An action on each related twin has skipped some."""
+    UNSENT = "unsent"
+    """The condition holds, but its readings are too old for the rule's command."""
 
 
 class AlarmState(StrEnum):
@@ -41,7 +43,7 @@ class AlarmState(StrEnum):
     CLOSED = "closed"
     UNFOUNDED = "unfounded"
     RESOLVED = "resolved"
-    """The recall was finished."""
+    """The recall was finished, or the command is no longer owed."""
     PENDING = "pending"
     """It is no alarm yet: its duration has not passed."""
     MERGED = "merged"

@@ -268,7 +268,7 @@ class Keeper:
                 roster.changed.add(track)
             for period in own if track in doubtful else ():
                 troubles.note_stretches(table, track, *period)
-        self._settle(table, step.closed)
+        self._settle(table, step.closed, [it for it in periods if it in roster])
         bulk.upsert(
             store, episode_schema.tracks, [it.row() for it in roster.changed if it in roster]
         )
@@ -279,8 +279,10 @@ class Keeper:
         bulk.delete(store, episode_schema.head, [()])
         bulk.upsert(store, episode_schema.head, [self.head])
 
-    def _settle(self, table: AlarmTable, closed: set[str]) -> None:
-        """Applies new closings, and opens the alarms whose time has come."""
+    def _settle(self, table: AlarmTable, closed: set[str], scanned: list[Track]) -> None:
+        """Applies debts and new closings, and opens the alarms whose time has come."""
+        for track in scanned:
+            troubles.note_debt(table, track)
         for twin_id in closed:
             states = AlarmState.OPEN, AlarmState.UNFOUNDED
             rows = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id)

@@ -6,17 +6,22 @@ A rule and twin have one such alarm of each kind, which every further failure re
 from collections.abc import Iterable
 from typing import Any, Final
 
+from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
-from twinledger.mirror.episodes.pieces import GAP_US, State
+from twinledger.mirror.episodes.pieces import END_US, GAP_US, State
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
+from twinledger.twins.rules import old_data, progress
 from twinledger.twins.rules.deciding import NOTICE_FAILED
 from twinledger.twins.rules.definitions import RuleKind
 
 _JUDGED_HERE: Final = "it is not known for how long"
 """Ends the ledger's failures about late and corrected samples, which episodes settle."""
+_FLUSH_US: Final = 5 * MINUTE_US
+"""For how long a gateway may send its backlog, before a command that is left out is trouble."""
 
 
 def failures_in(view: View, after_height: int) -> list[Any]:
@@ -85,6 +90,35 @@ def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) ->
         *(table.id_of(track.twin_id, track.rule, Kind.FAILURE), from_us, to_us),
     ):
         table.save([rows[0]._replace(holds=False)], rows)
+
+
+def note_debt(table: AlarmTable, track: Track) -> None:
+    """Looks whether the ledger owes a command, as it does for good if a device's clock is slow."""
+    if table.is_private or not any(map(old_data.commands, track.inputs.condition.rule.actions)):
+        return
+    key = track.twin_id, NOTICE_FAILED, track.rule, track.rule_version, Kind.UNSENT
+    rows = table.select("alarm_id = ?", alarm_id := table.id_of(*key[:3], Kind.UNSENT))
+    watch = table.view.state.get(progress.watch_key(track.twin_id, track.rule))
+    present = Layer(table.store, track).episodes(END_US - 1, END_US)
+    state = rows[0].state if rows else AlarmState.RESOLVED
+    if not (watch and progress.has_debt(watch) and any(it.state == State.HELD for it in present)):
+        if state == AlarmState.PENDING:
+            bulk.delete(table.store, episode_schema.alarms, [(alarm_id,)])
+        else:
+            state = AlarmState.CLOSED if state == AlarmState.CLOSED else AlarmState.RESOLVED
+            table.save([it._replace(state=state, holds=False) for it in rows], rows)
+    elif not (rows and rows[0].holds) or _is_long_closed(table, rows[0]):
+        alarm = table.arisen(Alarm(alarm_id, *key, holds=True), table.view.height)
+        due_us = alarm.block_time_us + _FLUSH_US
+        table.save([alarm._replace(time_us=alarm.block_time_us, known_us=due_us)], rows)
+
+
+def _is_long_closed(table: AlarmTable, alarm: Alarm) -> bool:
+    query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND version = ? AND block_time_us < ?"
+    closing = alarm.twin_id, alarm.closed_version, table.now_us - HOUR_US
+    return alarm.state == AlarmState.CLOSED and bool(
+        all_rows(table.view.connection, query, *closing)
+    )
 
 
 def _open(table: AlarmTable, key: tuple[str, str, int, Kind], height: int, **columns: Any) -> None:

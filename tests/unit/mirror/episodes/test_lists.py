@@ -176,3 +176,19 @@ def test_time_out_of_range_counts_the_parts_of_short_spells_within_a_period(box)
     ]
     empty = ask(box, exposure.time_out_of_range, RULE, from_us=at(100), to_us=at(200))
     assert (empty.complete, empty.items[0].not_checked) == (False, ("the period has no readings",))
+
+
+@pytest.mark.parametrize("is_slow", [True, False], ids=["a slow clock", "a backlog"])
+def test_a_command_that_old_readings_keep_back_is_trouble_unless_it_soon_follows(public, is_slow):
+    def report(minutes_ago):
+        public.append(time_us=public.kept.now_us())
+        public.record("box", "heat", [(public.chain.now_us - minutes_ago * MINUTE_US, 12.0)])
+        public.settle(3)
+
+    public.adopt("when telemetry.heat > 8 then send stop within 5m")
+    report(20)
+    assert listed(public) == ()
+    report(20 * is_slow)
+    assert [it.kind for it in listed(public)] == ["unsent"] * is_slow
+    report(0)
+    assert (listed(public), len(listed(public, dismissed=True))) == ((), is_slow)
