@@ -146,7 +146,8 @@ async def _sites(folder: Path, *, is_private: bool) -> AsyncIterator[list[_Site]
 async def _measuring(sites: list[_Site]) -> AsyncIterator[list[float]]:
     """Afterwards the list has each mirror's time. Only the first one's idle time is taken off."""
     idle, _ = await asyncio.gather(*(it.rest() for it in sites))
-    before, started, seconds = [it.processor_seconds() for it in sites], time.monotonic(), []
+    before, started = [it.processor_seconds() for it in sites], time.monotonic()
+    seconds: list[float] = []
     for site in sites:
         site.delays.clear()
     yield seconds

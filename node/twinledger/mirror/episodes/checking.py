@@ -18,7 +18,7 @@ from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
 from twinledger.mirror.episodes import readings, revisions, scans
-from twinledger.mirror.episodes.pieces import END_US, Piece, episodes_of
+from twinledger.mirror.episodes.pieces import END_US, Piece, episodes_of, joined
 from twinledger.mirror.episodes.roster import inputs_of_track
 from twinledger.mirror.episodes.scanner import Scanner
 from twinledger.mirror.episodes.sources import block_time_us
@@ -29,6 +29,8 @@ from twinledger.mirror.reading.view import View
 
 _FIGURES: Final = slice(13)
 """What readers see of an `Episode`."""
+_MOVED: Final = (*readings.OLD_SAMPLES, Code.DATABASE_READ_ONLY)
+"""A series' last value may be in a lake that is down, or that a standby cannot fetch from."""
 
 
 def check_episodes(database: Database) -> list[Finding]:
@@ -77,7 +79,7 @@ def _findings(view: View) -> Iterator[Finding]:
     for row in all_rows(view.connection, "SELECT * FROM episode_tracks WHERE backlog = ''"):
         key = " ".join(map(str, row[:2]))
         try:
-            with suppress_codes(*readings.OLD_SAMPLES):  # the check of the lake says why
+            with suppress_codes(*_MOVED):
                 if not _is_sound(view, Track.of_row(row)):
                     yield Finding(episode_schema.episodes.name, key, "differs from the readings")
         except (ValueError, TypeError):
@@ -90,15 +92,25 @@ def _is_sound(view: View, track: Track) -> bool:
         inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
     if inputs.condition.has_clock or signature(inputs) != json.loads(track.sources):
         return True
-    for as_recorded in track.layers:
-        summed, from_us = list[Piece](), 0
-        while from_us < END_US:
-            request = readings.Request(inputs, from_us, END_US, as_recorded)
-            ((own, to_us),) = readings.load(view, [request], scans.READINGS_MAX)
-            new, from_us = Scanner(inputs.condition).scan(own, from_us, to_us, 0, END_US)
-            summed += new
-        stored = Layer(view.connection, track, as_recorded).episodes(0, END_US)
-        expected = episodes_of(inputs.condition, summed)
+    return all(_has_its_episodes(view, Layer(view.connection, track, it)) for it in track.layers)
+
+
+def _has_its_episodes(view: View, layer: Layer) -> bool:
+    """Compares them period by period, from the first that no moved sample has a part in."""
+    inputs, from_us, last = layer.track.inputs, view.moved_before_us or 0, list[Piece]()
+    for it in layer.episodes(from_us, from_us + 1) if from_us else ():
+        from_us = it.to_us
+    compared_us = from_us
+    while from_us < END_US:
+        request = readings.Request(inputs, from_us, END_US, layer.as_recorded)
+        ((own, to_us),) = readings.load(view, [request], scans.READINGS_MAX)
+        new, from_us = Scanner(inputs.condition).scan(own, from_us, to_us, 0, END_US)
+        whole = joined(last + new)
+        last = [whole.pop()] if whole and whole[-1].end_us == from_us < END_US else []
+        until_us = last[0].start_us if last else from_us
+        stored = layer.episodes(compared_us, until_us) if compared_us < until_us else []
+        expected = episodes_of(inputs.condition, whole)
         if [it[_FIGURES] for it in stored] != [it[_FIGURES] for it in expected]:
             return False
+        compared_us = until_us
     return True
