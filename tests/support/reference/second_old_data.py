@@ -1,5 +1,6 @@
 """The sections "Old data", "Mending a series" and "Skipped twins" of protocol-3.md, once more."""
 
+import math
 from typing import Any, Final
 
 from tests.support.reference.second_corrections import HOUR, hour_of, month_number
@@ -168,9 +169,21 @@ class OldData(SecondEdition):
         _, samples, numbers, least, greatest, *_ = get(self.state, f"totals/{name}/{hour}")
         return [least, greatest] if samples == numbers else []
 
+    def inner_numbers(self, name: str, series: Map, old: Any, pair: list[Any]) -> dict[int, Any]:
+        """Those of the bounds that have one, by side."""
+        new, hour = series["value"], hour_of(series["latest_us"])
+        if not pair and type(old) in (int, float) and type(new) in (int, float) and old != new:
+            return dict.fromkeys((0, 1), math.nextafter(new, math.inf if new > old else -math.inf))
+        if get(self.state, f"totals/{name}/{hour}")[1] == 1 or pair.count(new) != 1:
+            return {}
+        side = pair.index(new)
+        if {*map(type, pair)} == {int}:
+            return {side: pair[side] + (1, -1)[side]}
+        return {side: math.nextafter(pair[side], pair[1 - side])}
+
     def need_mended(self, turn: Turn, end: Moment) -> None:
         twin_id, olds, news, bounds = turn.rule.twin_id, Map(), Map(), Map()
-        is_replaced = False
+        is_replaced, inners = False, Map()
         need(turn.looks_back and any(turn.columns[each].corrected for each in turn.active))
         for key in sorted(turn.active):
             name, before = key.removeprefix("telemetry/"), turn.columns[key].before
@@ -187,9 +200,9 @@ class OldData(SecondEdition):
                 if all(encode(after[it]) == encode(before[it]) for it in ("latest_us", "value")):
                     continue
                 is_new = any(it.sample and it.sample[0] == after["latest_us"] for it in deeds)
-                pair = self.bounds(f"{twin_id}/{name}", after) or [after["value"]] * 2 * (
-                    not is_new
-                )
+                pair = self.bounds(f"{twin_id}/{name}", after)
+                inners[key] = self.inner_numbers(f"{twin_id}/{name}", after, before["value"], pair)
+                pair = pair or [after["value"]] * 2 * (not is_new)
             if pair:
                 olds[key], news[key] = before["value"], after["value"] if after else MISSING
                 bounds[key], is_replaced = pair, is_replaced or is_new
@@ -198,9 +211,13 @@ class OldData(SecondEdition):
             return turn.value(Moment(0, present, previous, end.first)) is True
 
         need(news)
-        for side in ({key: pair[at] for key, pair in bounds.items()} for at in (0, 1)):
-            need(is_true(news, side) or not (is_replaced or is_true(olds, side)))
-        need(is_replaced or is_true(news, news))
+        met = []
+        for at in (0, 1):
+            side = {key: pair[at] for key, pair in bounds.items()}
+            inner = {key: inners[key][at] for key in side if at in inners.get(key, ())}
+            met.append(is_true(news, side) or (bool(inner) and is_true(news, side | inner)))
+            need(met[at] or not (is_replaced or is_true(olds, side)))
+        need(any(met) or is_true(news, news))
         self.need_parties(turn.rule, set(news))
 
     def need_parties(self, rule: Rule, keys: set[str]) -> None:

@@ -131,6 +131,19 @@ def run_old_data(chain: Chain) -> None:
     expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
 
 
+def run_strict_counter(chain: Chain, order: str, step: float) -> None:
+    """A typo is corrected under a strict rule, and then withdrawn."""
+    strict = f"require !has(before.telemetry.t) || telemetry.t {order} before.telemetry.t"
+    ruled(strict, chain=chain, protocol=3)
+    values = [step * it for it in (100, 102, 104, 10_200)]
+    expect(chain, "COMMITTED", samples(t=dict(enumerate(values))))
+    hour = [(PAST_US + at * MINUTE_US, it) for at, it in enumerate(values)]
+    for new, outcome in ((103 * step, "RULE_VIOLATED"), (105 * step, "COMMITTED")):
+        expect(chain, outcome, *correcting("pump", "t", hour, SampleChange(*hour[-1], new, False)))
+    hour[-1] = hour[-1][0], 105 * step
+    expect(chain, "COMMITTED", *correcting("pump", "t", hour, SampleChange(*hour[-1], None, True)))
+
+
 def chains() -> Iterator[dict[str, object]]:
     for name, chain, run in (
         ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
@@ -141,6 +154,8 @@ def chains() -> Iterator[dict[str, object]]:
         ("room for series", begun(), run_room_for_series),
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
+        ("rising ints", begun(), partial(run_strict_counter, order=">", step=1)),
+        ("falling doubles", begun(), partial(run_strict_counter, order="<", step=-0.5)),
         *[
             (
                 f"rules {seed}",

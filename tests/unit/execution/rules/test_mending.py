@@ -5,12 +5,14 @@ import pytest
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.contracts import MINUTE_US, PAST_US, ruled, samples
 from tests.support.execution.protocol_2 import approving, asked, correcting
+from tests.support.execution.ruling import adopt
 from tests.support.ledger.wire import set_, update
 from tests.support.reference.comparison import Both
 from twinledger.client import Samples, operations
 from twinledger.twins.series.corrections import SampleChange
 
 RISES = "require !has(before.telemetry.kwh) || telemetry.kwh >= before.telemetry.kwh"
+STRICT = RISES.replace(">=", ">")
 CLOSE = {0: 100, 10: 101, 20: 10_200}
 APART = {0: 100, 60: 101, 5_000: 10_200}
 
@@ -65,15 +67,69 @@ def test_a_withdrawal_cannot_uncover_a_low_reading_that_was_slipped_in():
     assert chain.outcome(*change(CLOSE | {15: 5}, 20, None)) == "RULE_VIOLATED"
 
 
-def test_the_rest_of_the_requirement_still_applies():
-    chain = meter(CLOSE, f"require ({RISES[8:]}) && (!has(x) || x >= before.x)")
-    chain.submit(update("pump", set_("x", 5)))
-    assert chain.outcome(*change(CLOSE, 20, 102), update("pump", set_("x", 4))) == "RULE_VIOLATED"
-    assert chain.outcome(*change(CLOSE, 20, 102), update("pump", set_("x", 6))) == "COMMITTED"
+@pytest.mark.parametrize("new", [102, None], ids=["corrected", "withdrawn"])
+@pytest.mark.parametrize("unit", [1, -1, 0.001, -0.001])
+def test_a_strict_rule_lets_the_typo_be_mended_and_stays_strict(unit, new):
+    readings = {at: it * unit for at, it in CLOSE.items()}
+    chain = meter(readings, STRICT if unit > 0 else STRICT.replace(">", "<"))
+    for wrong in (99, 100):
+        assert chain.outcome(*change(readings, 20, wrong * unit)) == "RULE_VIOLATED"
+    assert chain.outcome(*change(readings, 20, new and new * unit)) == "COMMITTED"
+    assert chain.outcome(samples(kwh={30: (new or 101) * unit})) == "RULE_VIOLATED"
+    assert chain.outcome(samples(kwh={30: 103 * unit})) == "COMMITTED"
 
 
-def test_the_parties_of_a_contract_must_agree_also_by_an_approval():
-    chain = meter(CLOSE, f"ends only with maker {RISES}")
+@pytest.mark.parametrize(
+    "readings", [{0: 101, 10: 10_200}, {0: 100, 10: 101, 60: 10_200}], ids=["pair", "apart"]
+)
+def test_a_strict_rule_refuses_a_tie_that_the_totals_show(readings):
+    chain = meter(readings, STRICT)
+    assert chain.outcome(*change(readings, max(readings), 101)) == "RULE_VIOLATED"
+    assert chain.outcome(*change(readings, max(readings), 102)) == "COMMITTED"
+
+
+def test_a_least_step_cannot_be_undercut_and_its_hour_can_be_withdrawn():
+    readings = {0: 100.0, 10: 105.0, 20: 10_200.0}
+    chain = meter(readings, f"{RISES} + 5")
+    assert chain.outcome(*change(readings, 20, 106.0)) == "RULE_VIOLATED"
+    hour = [(PAST_US + at * MINUTE_US, it) for at, it in readings.items()]
+    changes = [SampleChange(*each, None, True) for each in hour[1:]]
+    assert chain.outcome(*correcting("pump", "kwh", hour, *changes)) == "COMMITTED"
+
+
+def test_a_strict_rule_that_limits_each_step_lets_the_last_one_be_withdrawn():
+    readings = {0: 100, 10: 104, 20: 108, 30: 112}
+    rule = f"{STRICT} && telemetry.kwh < before.telemetry.kwh + 5"
+    assert meter(readings, rule).outcome(*change(readings, 30, None)) == "COMMITTED"
+
+
+@pytest.mark.parametrize(("sign", "order"), [(1, ">"), (-1, "<")])
+def test_a_strict_rule_lets_the_typo_be_withdrawn_from_an_hour_with_a_dropout(sign, order):
+    readings = {0: None, 10: 101 * sign, 20: 10_200 * sign}
+    rule = f"require telemetry.kwh == null || before.telemetry.kwh == null || {STRICT[8:]}"
+    chain = meter(readings, rule.replace(">", order))
+    assert chain.outcome(*change(readings, 20, None)) == "COMMITTED"
+
+
+@pytest.mark.parametrize("low", [5, 100, 100.5])
+def test_a_strict_rule_lets_no_withdrawal_uncover_a_low_reading(low):
+    chain = meter(readings := {0: 100, 10: 101, 15: low, 20: 10_200}, "require true")
+    adopt(chain, f"edition 2 follows the twin {STRICT}", "strict")
+    assert chain.outcome(*change(readings, 20, None)) == "RULE_VIOLATED"
+
+
+@pytest.mark.parametrize("new", [102, None], ids=["corrected", "withdrawn"])
+@pytest.mark.parametrize("rule", [RISES, STRICT], ids=["rises", "strict"])
+def test_the_rest_of_the_requirement_still_applies(rule, new):
+    chain = meter({0: 100, 10: 101}, f"require ({rule[8:]}) && (!has(x) || x >= before.x)")
+    assert chain.submit(samples(kwh={20: 10_200}), update("pump", set_("x", 5))).committed
+    assert chain.outcome(*change(CLOSE, 20, new), update("pump", set_("x", 4))) == "RULE_VIOLATED"
+    assert chain.outcome(*change(CLOSE, 20, new), update("pump", set_("x", 6))) == "COMMITTED"
+
+
+@pytest.mark.parametrize("rule", [RISES, STRICT], ids=["rises", "strict"])
+def test_the_parties_of_a_contract_must_agree_also_by_an_approval(rule):
+    chain = meter(CLOSE, f"ends only with maker {rule}")
     recount, correction = change(CLOSE, 20, 102)
     assert chain.outcome(recount, correction, by=[UTILITY]) == "PARTY_MISSING"
     chain.submit(recount)
