@@ -26,6 +26,8 @@ NO_OPERATION = -1
 """The stored operation number of a refusal in which no operation failed."""
 DETAIL_LENGTH_MAX: Final = 400
 """The most characters in the detail of a refusal."""
+UNKNOWN_DURATION: Final = "it is not known for how long"
+"""Ends the detail of a rule's failure on late or corrected samples, which mirrors can judge."""
 
 
 class Outcome(StrEnum):

@@ -574,8 +574,33 @@ def test_only_the_readings_of_a_firing_are_blamed_for_it(world: World) -> None:
         )
 
     assert [is_blamed(it) for it in (0, 3, 9)] == [False] * 3
-    with pytest.warns(LedgerWarning, match="fired when the old value was recorded"):
-        assert [is_blamed(it) for it in (4, 6)] == [True] * 2
+    assert [is_blamed(it) for it in (4, 6)] == [True] * 2
+
+
+@pytest.mark.parametrize("more", ["", "set spoilt = true"], ids=["raises", "acts"])
+def test_only_a_rule_that_does_more_than_raise_warns_of_what_a_mirror_judges(
+    world: World, more: str
+) -> None:
+    name = f"tub{next(_numbers)}"
+    text = f'rule {name} for model "{name}" when telemetry.soh > 8 for 15m then raise warm {more}'
+    world.ledger.rules.add(text, accept=True)
+    values = [5, 12, 12, 12, 5, 5]
+    tub = world.twin([(NEW_YEAR + QUARTER * n, it) for n, it in enumerate(values)], name)
+    line = "twin", "correct", tub, "soh", "2026-01-01T00:15Z", 13, "--reason", "r"
+    for option in ("--dry-run", "--allow-commands"):
+        warned = " ".join(world.run(*line, option).stderr.split())
+        assert ("for how long" in warned, "does not undo" in warned) == (bool(more),) * 2
+
+
+def test_a_rule_that_only_raises_still_warns_of_its_other_failures(world: World) -> None:
+    text = 'rule odd for model "Odd" when telemetry.soh > 8 for 15m then raise warm'
+    world.ledger.rules.add(text, accept=True)
+    odd = world.twin([(NEW_YEAR + DAY_US, 5)], "Odd")
+    late = [(NEW_YEAR, 12), (NEW_YEAR + 3 * HOUR_US, 12)]
+    (receipt,) = world.ledger.twins.record(odd, {"soh": late})
+    assert "not known for how long" in receipt.firings[0].detail
+    with pytest.warns(LedgerWarning, match="utility/odd@1 failed"):
+        world.ledger.twins.record(odd, {"soh": [(NEW_YEAR + 2 * DAY_US, "warm")]})
 
 
 def test_one_command_withdraws_a_period_across_hours(world: World) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import LedgerWarning, RecordingError, Samples, SyncLedger
+from twinledger.client import RecordingError, Samples, SyncLedger
 from twinledger.connectors import Reading, read_rejections
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US, SECOND_US
@@ -161,8 +161,7 @@ def test_costly_corrections_are_divided(ledger, twin):
     changes = [SampleChange(time_us, 0.5, value) for time_us, value in samples]
     heavy = "when telemetry.a > 0.7 then raise one raise two raise three"
     ledger.rules.accept(ledger.rules.add(f'rule heavy for twin "{twin}" {heavy}').id)
-    with pytest.warns(LedgerWarning, match="does not undo"):
-        corrected = ledger.twins.correct_many(twin, "a", changes, reason="a stuck sensor")
+    corrected = ledger.twins.correct_many(twin, "a", changes, reason="a stuck sensor")
     assert (ledger.twins.samples(twin, "a"), len(corrected.receipts) > 1) == (samples, True)
     ones = [time_us for name, time_us in events(ledger, twin) if name == "one"]
     assert ones == [time_us for _, time_us in ups(samples)]

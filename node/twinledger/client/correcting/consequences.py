@@ -3,7 +3,7 @@
 These reads serve only warnings, so they are one node's word.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Final
 
@@ -47,8 +47,19 @@ async def firings_after(
     return [each for each in firings if not each.failed], read == len(wanted)
 
 
+async def rules_of(session: Session, twin_id: str) -> dict[str, Definition]:
+    """Returns the versions that bind a twin, by id; none if they cannot be read."""
+    async with best_effort(session, None):
+        bound = await twin_rules.reported(session, twin_id, None)
+        return {version_name(it.name, it.version): read_definition(it.definition) for it in bound}
+    return {}
+
+
 async def resting_on(
-    firings: Sequence[Firing], hours: SeriesHours, read: Sequence[Hour]
+    firings: Sequence[Firing],
+    rules: Mapping[str, Definition],
+    hours: SeriesHours,
+    read: Sequence[Hour],
 ) -> list[Firing]:
     """Returns the firings that may rest on a sample of `hours.times_us`. If in doubt, one does.
 
@@ -57,8 +68,6 @@ async def resting_on(
     unrelated, session = set[int](), hours.session
     known = {it.totals.from_us: it.samples.times_us for it in read}
     async with best_effort(session, None):
-        bound = await twin_rules.reported(session, hours.twin_id, None) if firings else ()
-        rules = {version_name(it.name, it.version): read_definition(it.definition) for it in bound}
         for index, firing in enumerate(firings[:_TRANSACTIONS_MAX]):
             rule = rules.get(firing.rule)
             if rule and not await _may_rest_on(firing, rule, hours, known):
@@ -99,10 +108,15 @@ async def _origin(session: Session, effect: Event) -> Origin | None:
     return None
 
 
-def firing_warnings(firings: Iterable[Firing]) -> list[str]:
-    """Returns a sentence for each rule, with the twins that it created or changed."""
+def firing_warnings(firings: Iterable[Firing], rules: Mapping[str, Definition]) -> list[str]:
+    """Returns a sentence for each rule, with the twins that it created or changed.
+
+    One that only raises alarms gets none, since its alarm shows the correction.
+    """
     subjects: dict[str, tuple[set[str], set[str]]] = {}
     for firing in firings:
+        if (definition := rules.get(firing.rule)) and definition.only_raises:
+            continue
         created, changed = subjects.setdefault(firing.rule, (set(), set()))
         for event in firing.events:
             (created if event.kind is EventKind.TWIN_CREATED else changed).add(event.subject)

@@ -14,6 +14,7 @@ from twinledger.client.correcting.consequences import (
     firing_warnings,
     firings_after,
     resting_on,
+    rules_of,
     unit_warnings,
 )
 from twinledger.client.correcting.hours import Hour, SeriesHours
@@ -238,8 +239,9 @@ class SeriesCorrector:
         warn(findings("CORRECTION_DOUBTFUL", doubts, **about))
         ids = [each and each[1] for each in sources]
         firings, are_all = await firings_after(self.session, self.twin_id, ids)
-        firings = await resting_on(firings, hours, [each.hour for each in recountings])
-        warnings = firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
+        rules = await rules_of(self.session, self.twin_id) if firings else {}
+        firings = await resting_on(firings, rules, hours, [each.hour for each in recountings])
+        warnings = firing_warnings(firings, rules) + ([] if are_all else [_RULES_UNKNOWN])
         result = replace(result, firings=tuple(firings))
         return result, recountings, findings("RULE_HAS_ACTED", warnings, **about)
 

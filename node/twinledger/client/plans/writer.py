@@ -137,7 +137,7 @@ class Writer:
             plan = replace(plan, refusal=None)
         attempt = partial(self.sender.simulate, timeout_seconds=seconds, co_authors=co_authors)
         simulation = await self.send(plan, attempt, seconds, dry_run=True)
-        self.planner.lookout.after(simulation.receipt, simulated=True)
+        await self.planner.lookout.after(simulation.receipt, simulated=True)
         return simulation
 
     async def simulate_as_is(
@@ -149,7 +149,7 @@ class Writer:
 
     async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
         """Warns of the rules that failed or are not finished, and returns the receipt."""
-        self.planner.lookout.after(receipt)
+        await self.planner.lookout.after(receipt)
         if receipt.firings:
             await self.planner.lookout.after_firings(receipt)
         return receipt

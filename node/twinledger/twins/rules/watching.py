@@ -18,6 +18,7 @@ from typing import Final, Protocol, final
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read, as_failure, holds, is_true
 from twinledger.twins.rules.definitions import Definition, Second
@@ -298,7 +299,7 @@ class Watcher:
                 self._doubt("a corrected value makes the condition true")
 
     def _doubt(self, reason: str) -> None:
-        self.error = self.error or EvaluationError(f"{reason}, but it is not known for how long")
+        self.error = self.error or EvaluationError(f"{reason}, but {UNKNOWN_DURATION}")
 
     def _watch_late(self, moments: Moments) -> None:
         """Finds runs among late samples. None of them changes the present run."""

@@ -77,6 +77,7 @@ class RuleCache:
         newest: The number of each rule's newest version, by its name.
         has_unlisted: Whether older versions exist, one of which may have followed a twin too.
         fanning_out: The ids of those that act on each related twin.
+        only_raising: The ids of those that only raise alarms.
         on_series: Each `require` and `when` of the first edition, with each series that it reads.
         on_durations: Each `when` with a duration that does more than raise alarms, with each
             series that its condition reads.
@@ -99,6 +100,7 @@ class RuleCache:
         self.newest: Mapping[str, int] = {}
         self.has_unlisted: bool = False
         self.fanning_out: set[str] = set()
+        self.only_raising: set[str] = set()
         self.on_series: Sequence[tuple[rule_records.RuleRecord, str]] = ()
         self.on_durations: Sequence[tuple[rule_records.RuleRecord, str]] = ()
         self.on_properties: Sequence[tuple[rule_records.RuleRecord, str]] = ()
@@ -185,6 +187,7 @@ class RuleCache:
             if not path.startswith(_SERIES)
         ]
         self.fanning_out = {each.id for each, definition in definitions if definition.fan_out}
+        self.only_raising = {each.id for each, definition in definitions if definition.only_raises}
         self.following = {name for _, each in definitions for name in each.relationships}
         self.related_names = {
             expressions.related_path(path)[1].split("/")[1]

@@ -4,16 +4,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.plans.consequences.cache import harmless
+from twinledger.client.plans.consequences.cache import RuleCache, harmless
 from twinledger.client.reading import twin_rules
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.receipt import EventKind, Firing
+from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind, Firing
 from twinledger.proofs.wording.phrases import plural
 
+_RULES_AGE_SECONDS: Final = 1.0
 _TWINS_READ_MAX: Final = 8
 _SPELLED_OUT_MAX: Final = 5
 """A rule that fails on more twins with one code gets one warning for all of them."""
@@ -26,6 +27,17 @@ REFUSED_TWINS: Final = (
     " admin of the twin's owner or of the rule's member can retry them with `rule trigger`. That"
     " needs protocol 3; otherwise make the condition false and true again, which acts on all anew"
 )
+
+
+async def without_judged(
+    session: Session, cache: RuleCache, firings: Sequence[Firing]
+) -> list[Firing]:
+    """Leaves out each unknown duration of a rule that only raises alarms: mirrors judge those."""
+    doubts = {it.position: it.rule for it in firings if it.detail.endswith(UNKNOWN_DURATION)}
+    if doubts and {*doubts.values()} - {each.id for each in cache.rules}:
+        async with best_effort(session, None):
+            await cache.refresh(_RULES_AGE_SECONDS)
+    return [it for it in firings if doubts.get(it.position) not in cache.only_raising]
 
 
 def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[Finding]:

@@ -206,7 +206,7 @@ class Lookout:
                 cache.creating[member, model] = about
         return findings
 
-    def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:
+    async def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:
         """Forgets what a transaction has outdated, and warns of each rule that failed after it."""
         for event in receipt.events:
             if event.kind in _RULE_EVENTS:
@@ -214,7 +214,8 @@ class Lookout:
             elif event.kind in _TWIN_EVENTS:
                 self.cache.writing.pop(event.subject, None)
         if receipt.firings:
-            warn(firings.failures(receipt.firings, simulated=simulated), may_raise=simulated)
+            rest = await firings.without_judged(self._session, self.cache, receipt.firings)
+            warn(firings.failures(rest, simulated=simulated), may_raise=simulated)
 
     async def after_firings(self, receipt: TransactionReceipt) -> None:
         """Warns of the actions on each related twin that a transaction has only begun."""
