@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
@@ -18,8 +19,6 @@ from twinledger.twins.rules import old_data, progress
 from twinledger.twins.rules.deciding import NOTICE_FAILED
 from twinledger.twins.rules.definitions import RuleKind
 
-_JUDGED_HERE: Final = "it is not known for how long"
-"""Ends the ledger's failures about late and corrected samples, which episodes settle."""
 _FLUSH_US: Final = 5 * MINUTE_US
 """For how long a gateway may send its backlog, before a command that is left out is trouble."""
 
@@ -51,7 +50,7 @@ def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
         condition, text = condition_of(view, rule, version), detail or ""
         is_dropout = condition.has_samples and "cannot take" in text and "null" in text
         is_judged = condition.rule.kind is RuleKind.WHEN and bool(condition.names)
-        if is_judged and (is_dropout or text.endswith(_JUDGED_HERE)):
+        if is_judged and (is_dropout or text.endswith(UNKNOWN_DURATION)):
             continue
         notice = """SELECT 1 FROM alarm_counts
             WHERE twin_id = ? AND name = ? AND rule = ? AND height >= ?"""
