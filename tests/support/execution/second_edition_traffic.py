@@ -64,6 +64,8 @@ BODIES_OF_3: Final = {
     "slow": "when telemetry.u > 0 for 2s then send stop within 2s set desired.y = 1, y = 1",
     "all": "when telemetry.t > 1 then set desired.x = 1, y = 1 on each includes",
     "step": "when telemetry.t > before.telemetry.t && x < 3 then send stop within 3s",
+    "warm": "derive warm = telemetry.t > 1 || telemetry.u > 2",
+    "vouched": "when warm && !(x > 2 && telemetry.u > 0) then send stop within 2s",
     **{name: BODIES[name] for name in ("quiet", "stop", "rising", "idle")},
 }
 """Those about which protocol 3 differs."""

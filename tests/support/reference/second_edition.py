@@ -181,6 +181,7 @@ class SecondEdition(WithRules, Binding, Corrections):
         self.begun: dict[tuple[str, str], Firing] = {}
         self.pay_for_finding(list(self.heads))
         rules = [rule for twin_id in self.heads for rule in self.stage_1(twin_id, changed)]
+        self.loaded = rules
         running = [rule for rule in rules if rule.twin_id in changed or self.is_stirred(rule)]
         whens = [rule for rule in running if rule.tree["kind"] == "when"]
         for rule, firing in [(r, each) for r in whens for each in self.stage_2(r, changed)]:

@@ -4,6 +4,7 @@ import math
 from typing import Any, Final
 
 from tests.support.reference.second_corrections import HOUR, hour_of, month_number
+from tests.support.reference.second_definitions import paths_of
 from tests.support.reference.second_edition import TARGETS_AT_ONCE, TOUCHES, SecondEdition
 from tests.support.reference.second_implementation import (
     Map,
@@ -23,6 +24,8 @@ from tests.support.reference.second_turns import (
     Firing,
     Moment,
     Turn,
+    View,
+    own_paths,
     waits,
 )
 
@@ -33,6 +36,18 @@ def desired_in(action: Map) -> list[bool]:
     """For each assignment of a `set`, whether it is of a desired value."""
     paths = [path for path, _ in action["assignments"] if action["kind"] == "set"]
     return [path.startswith("desired/") for path in paths]
+
+
+def arguments_of(flat: list[Any]) -> list[list[Any]]:
+    """The flat form of each argument of a call."""
+    arguments, wanted = list[list[Any]](), 0
+    for name, content in zip(flat[2::2], flat[3::2], strict=True):
+        if not wanted:
+            arguments.append([])
+            wanted = 1
+        arguments[-1] += name, content
+        wanted += (0 if name in ("literal", "read", "variable") else content) - 1
+    return arguments
 
 
 class DecidingByAge(Deciding):
@@ -48,19 +63,10 @@ class DecidingByAge(Deciding):
         self.ages: list[list[Any]] = []
         self.last: list[Any] = []
         self.is_true, self.is_settling = False, False
-        self.newest: int | None = None
 
     def take(self, truth: bool, time: int, moment: Moment) -> None:
         self.is_true = truth
         super().take(truth, time, moment)
-
-    def hasten(self, time: int) -> None:
-        self.newest = time
-        super().hasten(time)
-
-    def wants_time(self, truth: bool) -> bool:
-        owes = truth and self.commands and self.memory.load()["debt"] != NO_DEBT
-        return owes or super().wants_time(truth)
 
     def settle(self, moment: Moment) -> None:
         if self.silent and not moment.old and self.run and self.run[ACTED]:
@@ -93,19 +99,67 @@ class DecidingByAge(Deciding):
     def can_pay(self, debt: list[Any], age: int) -> bool:
         return (debt[1] and self.has_desired) or any(age < it <= debt[0] for it in self.timeouts)
 
+    def search(self, flat: list[Any], truth: bool | None, *, joint: bool) -> None:
+        """Finds the witnesses of a part."""
+        self.ledger.pay(1 + len(paths_of(flat)))
+        if truth is not None and flat[0] == "!":
+            self.search(flat[2:], not truth, joint=joint)
+        elif truth is not None and flat[0] in ("&&", "||"):
+            needs_all = (flat[0] == "&&") == truth
+            for each in arguments_of(flat):
+                if (
+                    needs_all
+                    or any(path.startswith("before/") for path in paths_of(each))
+                    or self.ledger.evaluate(each, View(self, Moment())) is truth
+                ):
+                    self.search(each, truth, joint=joint or needs_all)
+        else:
+            paths = own_paths(paths_of(flat))
+            joint = joint or len(paths) > 1
+            self.witnesses |= {(path, joint) for path in paths}
+            for key, expression in self.derived.items():
+                visit = key, truth if flat == ["read", key] else None, joint
+                if any(f"{it}/".startswith(f"{key}/") for it in paths) and visit not in self.seen:
+                    self.seen.add(visit)
+                    self.search(expression, visit[1], joint=joint)
+
+    def readings_us(self) -> list[int]:
+        ledger, rule, times = self.ledger, self.rule, []
+        trees = [each.tree for each in ledger.loaded if each.twin_id == rule.twin_id]
+        self.derived = {it["path"]: it["expression"] for it in trees if it["kind"] == "derive"}
+        self.witnesses, self.seen = set[tuple[str, bool]](), set[Any]()
+        self.search(rule.tree["expression"], True, joint=False)
+        series = [it for it, joint in self.witnesses if joint and it.startswith("telemetry/")]
+        records = [decode(raw) for it in series if (raw := ledger.leaf(rule, self.states[0], it))]
+        delays = [int(it["origin"]["block_time"]) - it["latest_us"] for it in records]
+        came_late = any(delay >= timeout for delay in delays for timeout in self.timeouts)
+        for path in {path for path, _ in self.witnesses}:
+            if path.startswith("telemetry/") or (path, False) in self.witnesses or not came_late:
+                times += ledger.times_of_changes(rule, {path})
+                continue
+            new, old = (ledger.leaf(rule, state, path) for state in self.states)
+            if len({raw and encode(decode(raw)["value"]) for raw in (new, old)}) > 1:
+                origin = decode(new)["origin"] if new else {"observed_at": self.now}
+                own = origin["observed_at"]
+                times.append(int(origin["block_time"] if own is None else own))
+        return [min(each, self.now) for each in times]
+
     def conclude(self) -> None:
         if not self.commands:
             return
         debt, is_borne_out = self.memory.load()["debt"], self.is_true and not waits(self.run)
-        fresh = [] if self.newest is None else [self.now - self.newest]
         if self.last:
             if is_borne_out:
-                self.last[:2] = min([self.last[0], *fresh]), False
+                is_old = any(it <= self.last[0] for it in self.timeouts)
+                ages = [self.now - it for it in self.readings_us()] if is_old else []
+                self.last[:2] = min([self.last[0], *ages]), False
             debt = self.debt_after(self.last[0], is_superseded=self.last[1])
-        elif is_borne_out and self.newest is not None and self.can_pay(debt, fresh[0]):
-            self.plan(self.newest, Moment())
-            self.ages.append([fresh[0], False, debt])
-            debt = self.debt_after(min(fresh[0], debt[0]), is_superseded=False)
+        elif is_borne_out and debt != NO_DEBT and (times := self.readings_us()):
+            age = self.now - max(times)
+            if self.can_pay(debt, age):
+                self.plan(max(times), Moment())
+                self.ages.append([age, False, debt])
+                debt = self.debt_after(min(age, debt[0]), is_superseded=False)
         is_kept = is_borne_out or self.rule.tree["dead_time_us"]
         self.memory.items["debt"] = debt if is_kept else NO_DEBT
         self.outcomes = [

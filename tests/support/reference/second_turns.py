@@ -307,9 +307,6 @@ class Deciding(Turn):
     def conclude(self) -> None:
         """Version 2 has no step after the fifth."""
 
-    def wants_time(self, truth: bool) -> bool:
-        return waits(self.run) or (truth and not self.run)
-
     def holds(self, moment: Moment) -> bool:
         return self.value(moment.at_rest()) is True
 
@@ -400,7 +397,7 @@ class Deciding(Turn):
     def end(self, moment: Moment) -> None:
         truth, times = self.truth(moment), []
         self.learn_run(truth)
-        if not self.silent and self.wants_time(truth):
+        if not self.silent and (waits(self.run) or (truth and not self.run)):
             times = self.ledger.times_of_changes(self.rule, own_paths(self.paths))
         time = min(max(times, default=self.now), self.now)
         if times:

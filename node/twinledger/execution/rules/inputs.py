@@ -210,6 +210,13 @@ class Inputs:
         leaves = [self._readable_leaf(path) for path in paths]
         return max([leaf.written_us(protocol) for leaf in leaves if leaf is not None], default=0)
 
+    def delay_us(self, path: str) -> int:
+        """Returns the age of the value at a path when it was last written; 0 if there is none."""
+        leaf = self._readable_leaf(path)
+        if leaf is None:
+            return 0
+        return leaf_origin(leaf.form, leaf.raw).block_time_us - leaf.time_us()
+
     def records(self, paths: tuple[str, ...]) -> list[bytes]:
         """Returns the record that holds each path; empty if there is none that it may read."""
         leaves = [self._readable_leaf(path) for path in paths]
@@ -219,14 +226,22 @@ class Inputs:
         self, paths: tuple[str, ...], before: Inputs, block_time_us: int
     ) -> int | None:
         """Returns the time of the cause, from those of these paths that were written since."""
-        times_us = []
-        for path in paths:
-            leaf, earlier = self._readable_leaf(path), before._readable_leaf(path)
-            if leaf is not None and (earlier is None or earlier.raw != leaf.raw):
-                times_us.append(leaf.time_us())
-            elif leaf is None and earlier is not None:
-                times_us.append(block_time_us)  # a deletion leaves no time of its own
+        listed = [self.changed_us(path, before, block_time_us, True) for path in paths]
+        times_us = [each for each in listed if each is not None]
         return time_of_cause(times_us, block_time_us) if times_us else None
+
+    def changed_us(
+        self, path: str, before: Inputs, block_time_us: int, may_repeat: bool
+    ) -> int | None:
+        """Returns the time of a path that was written since; with the same value, if it may be."""
+        leaf, earlier = self._readable_leaf(path), before._readable_leaf(path)
+        if leaf is None:
+            return None if earlier is None else block_time_us  # a deletion has no time of its own
+        if earlier is None:
+            return leaf.time_us()
+        if may_repeat:
+            return None if earlier.raw == leaf.raw else leaf.time_us()
+        return None if earlier.encoded_value() == leaf.encoded_value() else leaf.time_us()
 
     def related(self, name: str) -> str:
         """Returns the twin that the rule may act on through a relationship.

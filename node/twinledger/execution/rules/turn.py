@@ -19,7 +19,7 @@ from twinledger.twins.reading import find_twin
 from twinledger.twins.records import SeriesSpan
 from twinledger.twins.rules import binding, old_data, records
 from twinledger.twins.rules.deciding import Budget, Read, as_failure
-from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import BEFORE
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -306,6 +306,18 @@ class Turn:
         """Returns the time of the cause; None if nothing that the condition reads was written."""
         paths, now_us = self._second.condition_paths, self._context.time_us
         return self._inputs.time_of_cause(paths, self._earlier, now_us)
+
+    def rules(self) -> list[Definition]:
+        """Returns the rules in force for the twin, in their order."""
+        return [each.definition for each in self._bound.rules]
+
+    def reading_us(self, path: str, may_repeat: bool) -> int | None:
+        """Returns the time of a path that was written; with the same value, if it `may_repeat`."""
+        return self._inputs.changed_us(path, self._earlier, self._context.time_us, may_repeat)
+
+    def delay_us(self, path: str) -> int:
+        """Returns the age of a series' latest sample when the series was last written, or 0."""
+        return self._inputs.delay_us(path)
 
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""

@@ -152,6 +152,18 @@ def holds(condition: Node, read: Read, now_us: int, budget: Budget) -> bool:
         return False
 
 
+def truth_of(part: Node, read: Read, now_us: int, budget: Budget) -> bool | None:
+    """Returns the value of a part of a condition; None if it fails, or is no bool."""
+    try:
+        value: object = budget.evaluate(part, read, now_us)
+    except EvaluationError:
+        return None
+    except LedgerError as refusal:
+        as_failure(refusal, budget)
+        return None
+    return value if isinstance(value, bool) else None
+
+
 def as_failure(error: LedgerError, budget: Budget) -> EvaluationError:
     """Returns the failure of a second-edition `when` with too many steps; raises any other error.
 

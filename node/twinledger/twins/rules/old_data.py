@@ -9,9 +9,12 @@ hot. It is therefore a `Debt`, which a later reading pays if it bears the condit
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from twinledger.twins.rules.definitions import Action, ActionKind, Definition
+from twinledger.twins.rules.deciding import Budget, Read, leaf_keys, truth_of
+from twinledger.twins.rules.definitions import Action, ActionKind, Definition, RuleKind
+from twinledger.twins.rules.expressions import AND, BEFORE, OR, READ, Node, own_paths
 
 SINCE_PROTOCOL: Final = 3
 OLD_US: Final = 600_000_000
@@ -94,6 +97,45 @@ def commands(action: Action) -> bool:
     if action.kind is ActionKind.SET:
         return any(path.startswith(_DESIRED) for path, _ in action.assignments)
     return action.kind is ActionKind.SEND
+
+
+def witnesses(
+    condition: Node, rules: Iterable[Definition], read: Read, now_us: int, budget: Budget
+) -> tuple[set[str], set[str]]:
+    """Returns the paths whose readings bear a true condition out, given all rules of its twin.
+
+    They are those of each part of an `&&`, of the true parts of an `||`, and of the `derive`s
+    behind them: a derived value that stays the same is not written again.
+
+    Returns:
+        Those that do so alone, and those that do so together with others.
+    """
+    derived = {it.path: it.expression for it in rules if it.kind is RuleKind.DERIVE}
+    alone, joint, seen = set[str](), set[str](), set[tuple[str, bool | None, bool]]()
+    parts: list[tuple[Node, bool | None, bool]] = [(condition, True, False)]
+    while parts:
+        node, truth, is_joint = parts.pop()
+        budget.charge(1 + len(node.paths))
+        if truth is not None and node.name == "!":
+            parts.append((node.arguments[0], not truth, is_joint))
+        elif truth is not None and node.case == (AND if truth else OR):
+            parts += [(each, truth, True) for each in node.arguments]
+        elif truth is not None and node.case == (OR if truth else AND):
+            for each in node.arguments:
+                is_step = any(path.startswith(BEFORE) for path in each.paths)  # none is at rest
+                if is_step or truth_of(each, read, now_us, budget) is truth:
+                    parts.append((each, truth, is_joint))
+        else:
+            paths = own_paths(node.paths)
+            is_joint = is_joint or len(paths) > 1
+            (joint if is_joint else alone).update(paths)
+            for path in paths:
+                for key in leaf_keys(path):
+                    known = truth if node.case == READ and node.content == key else None
+                    if key in derived and (key, known, is_joint) not in seen:
+                        seen.add((key, known, is_joint))
+                        parts.append((derived[key], known, is_joint))
+    return alone, joint
 
 
 def alive_us(latest_us: int, written_us: int) -> int:

@@ -73,6 +73,18 @@ class Subject(Protocol):
         """Returns the time of the cause; None if nothing that the condition reads was written."""
         ...
 
+    def rules(self) -> list[Definition]:
+        """Returns the rules in force for the twin, in their order."""
+        ...
+
+    def reading_us(self, path: str, may_repeat: bool) -> int | None:
+        """Returns the time of a path that was written; with the same value, if it `may_repeat`."""
+        ...
+
+    def delay_us(self, path: str) -> int:
+        """Returns the age of a series' latest sample when the series was last written, or 0."""
+        ...
+
     def written_us(self, is_past: bool) -> int:
         """Returns the last block time at which a value that must be silent was written, or 0."""
         ...
@@ -124,8 +136,6 @@ class Watcher:
         )
         self._newest = -1
         """The position in `ages` of the last firing that no late sample caused."""
-        self._heard_us = NO_TIME
-        """The time of the newest reading in this transaction."""
         self._truth = False
         """The last one that was taken."""
         self._condition: Final = definition.expression
@@ -184,7 +194,6 @@ class Watcher:
             if is_measured and self._has_lasted(self._run, time_us):
                 self._fire_run((self._subject.past() if moments.is_first else None) or read)
             moments.advance()
-            self._heard_us = time_us
             self._take(self._is_true(read), time_us, read)
             if is_measured:
                 self._hasten(time_us)
@@ -199,11 +208,8 @@ class Watcher:
         is_waiting = run is not None and run.acted_us == 0
         begins = truth and run is None and (self._is_known or not self._was_true())
         change_us = None
-        may_pay = truth and self._minds_age and self._memory().debt != NO_DEBT
-        if (is_waiting or begins or may_pay) and not second.silent:
+        if (is_waiting or begins) and not second.silent:
             change_us = self._subject.change_us()
-        if change_us is not None:
-            self._heard_us = change_us
         if change_us is not None and self._has_lasted(run, change_us):
             self._fire_run(self._subject.past() or read)
         self._take(truth, self._now_us if change_us is None else change_us, read)
@@ -272,23 +278,39 @@ class Watcher:
         """Lets the newest reading vouch for the last firing, or pay what an earlier one owes."""
         run, rule, watch = self._run, self._definition, self._memory()
         is_borne_out = self._truth and (run is None or run.acted_us != 0)
-        is_heard, heard_age_us = self._heard_us != NO_TIME, self._now_us - self._heard_us
         if self._newest >= 0:
             age = self.ages[self._newest]
             if is_borne_out:
-                age = Age(min(age.age_us, heard_age_us) if is_heard else age.age_us)
+                heard_us = self._heard_us(moments) if old_data.unsent(age, rule) else None
+                age = Age(min(age.age_us, self._now_us - (heard_us or 0)))
             self.ages[self._newest], watch.debt = age, old_data.debt_of(age, rule)
-        elif is_borne_out and is_heard:
-            age = Age(heard_age_us, False, watch.debt)
-            if any(old_data.acts(age, each) for each in rule.actions):
-                moments.end()
-                moments.is_resting = True
+        elif is_borne_out and watch.debt != NO_DEBT:
+            heard_us = self._heard_us(moments)
+            age = Age(self._now_us - (heard_us or 0), False, watch.debt)
+            if heard_us is not None and any(old_data.acts(age, each) for each in rule.actions):
                 self.ages.append(age)
                 watch.debt = old_data.debt_of(age, rule)
-                self._subject.fire(self._heard_us, moments.read)
+                self._subject.fire(heard_us, moments.read)
         # With a dead time it outlasts the run, because the next one may be held back.
         if not is_borne_out and self._dead_time_us == 0:
             watch.debt = NO_DEBT
+
+    def _heard_us(self, moments: Moments) -> int | None:
+        """Returns the time of the transaction's newest reading that bears the condition out."""
+        moments.end()
+        moments.is_resting = True
+        subject, read, budget = self._subject, moments.read, self._budget
+        rules = subject.rules()
+        alone, joint = old_data.witnesses(self._condition, rules, read, self._now_us, budget)
+        series = {each for each in joint if each.startswith("telemetry/")}
+        delay_us = max([subject.delay_us(each) for each in sorted(series)], default=0)
+        # Else a property that is written again and again would make an old sample news.
+        counted = series if old_data.unsent(Age(delay_us), self._definition) else joint
+        times_us = [
+            subject.reading_us(each, each in alone or each in counted)
+            for each in sorted(alone | joint)
+        ]
+        return max([min(it, self._now_us) for it in times_us if it is not None], default=None)
 
     def _watch_corrected(self, moments: Moments) -> None:
         """Fails if a corrected value begins a run: the samples around it decide on its length."""

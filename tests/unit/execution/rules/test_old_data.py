@@ -109,6 +109,78 @@ def test_a_value_that_is_derived_from_an_old_sample_is_old_too():
     assert did(under_3(*rules).submit(samples(t={0: 130})))[1] == ["DEADLINE_PASSED"]
 
 
+def sends(result):
+    return any(SENT in each for each in did(result))
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        ["derive hot = telemetry.t > 100", "when hot"],
+        ["derive f = telemetry.t * 2", "derive hot = f > 200", "when hot"],
+        ["derive level = telemetry.t > 100 ? 2 : 1", "when level == 2"],
+    ],
+    ids=["derived", "twice", "compared"],
+)
+def test_a_live_reading_pays_although_the_derived_value_stays_the_same(rules):
+    chain = under_3(*rules[:-1], f"{rules[-1]} then send stop within 5m")
+    assert not sends(at(chain, 60, live(t={54: 130})))
+    assert not sends(at(chain, 60, live(other={60: 130})))
+    assert sends(at(chain, 61, live(t={61: 130})))
+    assert not sends(at(chain, 62, live(t={62: 130})))
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        ["when telemetry.a > 100 || telemetry.b > 100"],
+        ["when !(telemetry.a <= 100 && telemetry.b <= 100)"],
+        ["derive hot = telemetry.a > 100 || telemetry.b > 100", "when hot"],
+    ],
+    ids=["either", "not both", "derived"],
+)
+def test_a_cool_sensor_does_not_vouch_for_the_old_reading_of_another(rules):
+    chain = under_3(*rules[:-1], f"{rules[-1]} then send stop within 5m")
+    assert not sends(chain.submit(samples(a={0: 130})))
+    assert not sends(at(chain, 60, live(b={60: 20})))
+    assert sends(at(chain, 61, live(b={61: 130})))
+
+
+def test_nor_does_it_in_the_same_transaction():
+    chain = under_3("when telemetry.a > 100 || telemetry.b > 100 then send stop within 5m")
+    assert not sends(at(chain, 60, live(a={0: 130}, b={60: 20})))
+
+
+@pytest.mark.parametrize("condition", ["telemetry.t > 100 && x == 1", "telemetry.t > 100 * x"])
+def test_a_heartbeat_does_not_vouch_for_an_old_sample(condition):
+    chain, beat = under_3(f"when {condition} then send stop within 5m"), set_("x", 1)
+    chain.submit(update("pump", beat))
+    assert not sends(chain.submit(samples(t={0: 130})))
+    assert not sends(at(chain, 60, update("pump", beat)))
+    assert sends(at(chain, 61, live(t={61: 130})))
+
+
+def test_a_property_that_came_late_pays_when_it_is_written_again():
+    chain = under_3("when hot && telemetry.rpm > 0 then send stop within 5m")
+    chain.submit(live(rpm={0: 1_500}))
+    late = update("pump", set_("hot", True))
+    late.update_twin.observed_at_us = START_US
+    assert not sends(at(chain, 60, late))
+    assert sends(at(chain, 61, update("pump", set_("hot", True))))
+
+
+def test_a_slow_series_does_not_keep_back_the_command_of_a_live_one():
+    chain = under_3("when telemetry.slow > 100 && telemetry.t > 100 then send stop within 5m")
+    assert not sends(at(chain, 60, live(slow={0: 130}, t={1: 130})))
+    assert sends(at(chain, 61, live(t={61: 130})))
+
+
+def test_a_machine_that_starts_is_stopped_if_it_was_last_known_to_be_hot():
+    chain = under_3("when telemetry.t > 100 && running then send stop within 5m")
+    chain.submit(samples(t={0: 130}))
+    assert sends(at(chain, 60, update("pump", set_("running", True))))
+
+
 @pytest.mark.parametrize(
     ("batches", "is_set"),
     [

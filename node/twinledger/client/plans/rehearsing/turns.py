@@ -20,10 +20,11 @@ from twinledger.client.plans.rehearsing.stand_in import (
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.change import Detail
 from twinledger.twins.rules.deciding import Read, dead_time_is_over, is_true
-from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import own_paths
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
+from twinledger.twins.rules.old_data import NO_DEBT
 from twinledger.twins.rules.progress import Watch
 from twinledger.twins.rules.watching import Watcher
 
@@ -38,7 +39,7 @@ def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
     for each in twin.whens():
         paths = own_paths(each.definition.expression.paths)
         is_due = not twin.exists or any(is_read(key, paths) for key in written)
-        if is_due and not is_silent(each.definition):
+        if (is_due or each.watch.debt != NO_DEBT) and not is_silent(each.definition):
             with suppress_codes(Code.RULE_TOO_COSTLY):  # the ledger fires nothing then
                 effects += _Turn(twin, each, before, details).take()
     twin.exists = True
@@ -120,6 +121,20 @@ class _Turn:
     def change_us(self) -> int | None:
         paths = self.binding.definition.expression.paths
         return min(self.twin.changed_us(paths, self.before), default=None)
+
+    def rules(self) -> list[Definition]:
+        return [each.definition for each in self.twin.bindings]
+
+    def reading_us(self, path: str, may_repeat: bool) -> int | None:
+        twin, before = self.twin, self.before
+        keys = (key for key in changed(before, twin.leaves) if is_read(key, [path]))
+        pairs = ((before.get(key), twin.leaves[key]) for key in keys)
+        news = (new for old, new in pairs if may_repeat or old is None or old.value != new.value)
+        return max((each.time_us for each in news), default=None)
+
+    def delay_us(self, path: str) -> int:
+        heard_us = (it for key, it in self.twin.heard_us.items() if is_read(key, [path]))
+        return min((self.twin.scene.now_us - each for each in heard_us), default=0)
 
     def written_us(self, is_past: bool) -> int:  # noqa: ARG002 - no rule of silence takes a turn
         return 0
