@@ -68,8 +68,8 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
     "seen_us",
     callback=time_of,
     metavar="TIME",
-    help="When you listed the alarms. One that a mirror has opened since stays open, even if it has"
-    " the same version.",
+    help="Up to when the listed alarms were checked, as `alarm list` prints it. An alarm that has"
+    " opened or grown worse since stays open.",
 )
 @click.option("--reason", default="", metavar="TEXT", help="Why, for the twin's history.")
 @writing_options

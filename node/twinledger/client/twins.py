@@ -362,8 +362,8 @@ class Twins(TwinSeries):
 
         `through_version` is that of the newest one that you have seen; later ones stay open.
         Without it, all are closed, with a warning. Alarms that only a mirror has, such as those of
-        private series, can share a version: give the time of your list as `seen_at`, and those that
-        arose later stay open. It needs protocol 2, and write at event/NAME.
+        private series, can share a version: give the listed `seen_at_us` as `seen_at`, and the
+        closing covers nothing that came later. It needs protocol 2, and write at event/NAME.
         For `rule-failed`, `rule-migrated` and `rule-unrelated`, the parties of the twin's rules
         must sign too: `authors` then lists all signers; or use `Approvals.ask_for`.
 

@@ -132,7 +132,7 @@ def test_the_command_on_the_page_closes_the_alarms_of_its_row(mirror, tab: Page,
     profile = tmp_path / "profile.toml"
     replace(layout.profile, key=layout.key_file("utility/admin")).save(profile)
     with ThreadPoolExecutor(1) as aside:
-        follow = aside.submit(User().follow, Step.CLOSE_ALARM, command, profile=profile)
+        follow = aside.submit(User().follow, Step.CLOSE_SEEN_ALARM, command, profile=profile)
         assert "Closed 2 alarms" in follow.result()
     url = f"{mirror.url}/api/v1/alarms?name=warm&closed=true"
     until(lambda: len(requests.get(url, timeout=60).json()["items"]) == 2, "both are closed")

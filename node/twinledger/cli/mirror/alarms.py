@@ -1,6 +1,6 @@
 """`twinledger alarm list`: lists alarms from a mirror's database."""
 
-import time
+from dataclasses import replace
 from typing import Any
 
 import click
@@ -20,7 +20,6 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
-from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.alarms import queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
@@ -78,7 +77,6 @@ def list_alarms(
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
         page = mirror.ask(query, where, limit=limit, after=after)
-        seen = Timestamp(time.time_ns() // 1_000)
     if wants_json():
         print_json(page)
         return
@@ -87,11 +85,15 @@ def list_alarms(
         click.echo(f"There is no such {state} alarm that you may read.")
         return
     alarms = [getattr(it, "newest", it) for it in page.items]
-    _print_alarms(alarms, [it.count for it in page.items] if is_grouped else [], full=full)
+    shown = [
+        replace(getattr(item, "latest", None) or it, version=it.version)
+        for item, it in zip(page.items, alarms, strict=True)
+    ]
+    _print_alarms(shown, [it.count for it in page.items] if is_grouped else [], full=full)
     if page.next:
         click.echo(f"There are more; add --after {page.next}")
     if state == "open":
-        step, values = sentences.closing_step(alarms[0], seen)
+        step, values = sentences.closing_step(alarms[0])
         command = next_command(step, **values)
         click.echo(f"To close the first row, and earlier alarms of its twin and name: `{command}`")
 

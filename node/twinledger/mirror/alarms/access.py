@@ -2,17 +2,33 @@
 
 Its figures are for those who may read all inputs of its rule. An alarm of private samples exists
 only for those who may read each sample that has a part in it.
+
+A mirror reads without a rule's rights. So if a rule is *guarded*, which means that it needs grants
+to read, an alarm that the ledger has not fired is only for the readers of its inputs too.
 """
 
 from functools import partial
+from typing import Final
 
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.episodes.alarm_rows import Alarm
+from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
 from twinledger.mirror.episodes.sources import Inputs, inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
+
+IS_GUARDED: Final = """(rule, rule_version) IN (
+    SELECT rule, version FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'
+    UNION SELECT rule, version FROM rule_versions WHERE follows IS NULL)"""
+"""`is_guarded`, as a condition on a table with `rule` and `rule_version`."""
+OF_READINGS: Final = (str(Kind.EPISODE), str(Kind.TOTAL))
+
+
+def is_guarded(inputs: Inputs) -> bool:
+    """Returns whether a rule reads a related twin, or is of the first edition."""
+    second = inputs.condition.rule.second
+    return second is None or bool(second.relationships)
 
 
 def inputs_for(view: View, twin_id: str, rule: str, version: int) -> Inputs:
@@ -40,6 +56,14 @@ def reads_event(view: View, row: Alarm) -> bool:
     """Returns whether the reader may read the events of an alarm's twin and name."""
     key = f"{EVENTS}/{row.name}"
     return view.visibility.whole or view.visibility.reads(TwinId(row.twin_id), key)
+
+
+def sees_public(view: View, row: Alarm) -> bool:
+    """Returns whether the reader may know of a row of the database."""
+    if view.visibility.whole or row.firings or row.kind not in OF_READINGS:
+        return reads_event(view, row)
+    inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
+    return reads_event(view, row) and (not is_guarded(inputs) or reads_figures(view, row))
 
 
 def sees_private(view: View, row: Alarm) -> bool:

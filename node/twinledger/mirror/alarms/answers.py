@@ -1,6 +1,6 @@
 """The filter of alarms, and the answers. An alarm has the state of the newest height."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from twinledger.ledger import names
@@ -131,8 +131,9 @@ class RaisedAlarm:
     read the rule's inputs.
 
     Attributes:
-        version: The twin's version at its newest event, or else when it arose. A `close_alarm`
-            through it closes this alarm, and the earlier ones of its twin and name.
+        version: The twin's version at its newest event, or else when it arose. For a private
+            one it is the present version, which dates no reading. A `close_alarm` through it closes
+            this alarm, and the earlier ones of its twin and name.
         value: Its value; None if it has none, or if that is left out.
         value_left_out: Whether the value is too large for a list. The twin's history has it.
         time_us: The time of its cause if one was stated, else the block's.
@@ -148,6 +149,8 @@ class RaisedAlarm:
         returned: Whether it was closed, and is open again because its condition went on.
         is_private: Whether it rests on private samples.
         summary: One sentence with its twin, name and figures.
+        seen_at_us: In a list, up to when the readings were checked. Give it with a closing, so that
+            this covers nothing that came later. None if `alarm_id` is.
     """
 
     twin_id: str
@@ -171,6 +174,7 @@ class RaisedAlarm:
     returned: bool = False
     is_private: bool = False
     summary: str = ""
+    seen_at_us: int | None = field(default=None, compare=False)
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
@@ -183,10 +187,14 @@ class AlarmGroup:
 
     Attributes:
         count: Their number.
+        newest: The one of the newest block. A closing through it covers all.
+        latest: The one with the latest time, if that is another, as after an upload of old
+            readings. It tells how the twin is doing.
     """
 
     count: int
     newest: RaisedAlarm
+    latest: RaisedAlarm | None = None
 
 
 def without_private_values(alarm: RaisedAlarm) -> RaisedAlarm:

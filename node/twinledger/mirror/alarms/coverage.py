@@ -14,6 +14,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.alarms import access
 from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.episodes.sources import PRUNED, block_time_us
 from twinledger.mirror.episodes.stores import Head, private_store, read_head
@@ -30,6 +31,7 @@ _NO_FOLDER: Final = (
     "Private series are not checked: that needs the mirror's folder and its primary database."
 )
 _ONLY_FOR_READERS: Final = "Alarms of private series are listed only for their readers."
+_ONLY_WITH_INPUTS: Final = "Some alarms are listed only for those who may read their rule's inputs."
 _LAG_US: Final = 5 * SECOND_US
 _AWAITED_MAX: Final = 200
 """A longer backlog does not end while anybody waits."""
@@ -89,6 +91,13 @@ async def wait(mirror: Mirror, identity: str) -> None:
         await asyncio.sleep(POLL_S)
 
 
+def checked_until_us(store: Store, row: Alarm) -> int:
+    """Returns the time up to which a store has every alarm of a row's twin and rule."""
+    query = "SELECT 1 FROM episode_tracks WHERE twin_id = ? AND rule = ? AND backlog != ''"
+    is_behind = store.head.unchecked and all_rows(store.connection, query, row.twin_id, row.rule)
+    return max(row.known_us, row.opened_sequence if is_behind else store.head.time_us)
+
+
 def lateness(view: View, stores: list[Store]) -> list[str]:
     """Returns a warning if blocks or twins wait to be checked. It ignores the tracks' backlogs."""
     heads, query = _heads(view, stores), "SELECT count(*) FROM episode_tracks WHERE backlog != ''"
@@ -114,8 +123,10 @@ def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | Non
         query = f"SELECT 1 FROM episode_tracks WHERE {where} AND backlog != '' LIMIT 1"
         if store.head.unchecked and all_rows(store.connection, query, *wanted.values()):
             notes.append(UNDER_WAY)
-        if store.is_private or twin_id:
+        if store.is_private or twin_id or not view.visibility.whole:
+            only = "1 = 1" if store.is_private or twin_id else access.IS_GUARDED
             query = f"""SELECT twin_id, rule, rule_version FROM episode_tracks WHERE {where}
+                AND {only}
                 LIMIT {_TRACKS_EXAMINED + 1}"""
             notes += _blind_spots(view, store, all_rows(store.connection, query, *wanted.values()))
     return [*dict.fromkeys(notes)]
@@ -123,7 +134,7 @@ def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | Non
 
 def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -> Iterator[str]:
     if len(tracks) > _TRACKS_EXAMINED:
-        yield _ONLY_FOR_READERS
+        yield _ONLY_FOR_READERS if store.is_private else _ONLY_WITH_INPUTS
         return
     query = f"""SELECT DISTINCT reason FROM episodes
         WHERE twin_id = ? AND rule = ? AND NOT as_recorded AND state = '{State.UNKNOWN}'"""
@@ -136,7 +147,11 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
             continue
         own = {why for it in inputs.sources for _, _, why in it.lost if store.is_private}
         if not access.reads_inputs(view, twin_id, inputs):
-            own = {"you may not read the rule's inputs"} if store.is_private else set()
+            own = (
+                {"you may not read the rule's inputs"}
+                if store.is_private or access.is_guarded(inputs)
+                else set()
+            )
         elif not own:
             own = {it for (it,) in all_rows(store.connection, query, twin_id, rule)}
         for reason in own - {PRUNED}:  # which has a warning of its own

@@ -5,6 +5,7 @@ from typing import Final
 
 from sqlalchemy import select
 
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.alarms import access, sentences
@@ -18,6 +19,7 @@ from twinledger.mirror.alarms.answers import (
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
+from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.periods import ALWAYS
@@ -60,12 +62,13 @@ def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
         firings=row.firings,
         returned=row.state == AlarmState.OPEN and row.closed_version is not None,
         is_private=is_private,
+        version=view.twin(row.twin_id).version if is_private else row.version,
     )
     if row.kind != Kind.EVENT and access.reads_figures(view, row):
         alarm = replace(
             alarm,
             holds=None if row.holds is None else bool(row.holds),
-            episode=_episode(row),
+            episode=_episode(view, row),
             correction=_correction(view, row) if row.corrected_height else None,
         )
         if row.kind == Kind.FAILURE and row.reason:
@@ -125,10 +128,15 @@ def _closing(view: View, twin_id: str, version: int | None) -> AlarmClosing | No
     return AlarmClosing(row.version, row.reason, origin_of(row)) if row else None
 
 
-def _episode(row: Alarm) -> Spell | None:
+def _episode(view: View, row: Alarm) -> Spell | None:
     if row.start_us is None:
         return None
-    figures = row.held_us or 0, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
+    held_us = row.held_us or 0
+    if row.holds and not condition_of(view, row.rule, row.rule_version).has_samples:
+        # A silence or a property needs no reading to go on. In whole minutes, pages stay still.
+        since_us = max(view.visibility.time_us - (row.counted_us or 0), 0)
+        held_us += since_us - since_us % MINUTE_US
+    figures = held_us, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
     return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
 
 

@@ -3,11 +3,13 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import Final
 
 from sqlalchemy import Connection
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.alarms import access, coverage, sentences
@@ -30,6 +32,8 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 
 TWINS_MAX = 20_000
+_SLICES: Final = 10
+_SLICED_MAX: Final = 200
 _NAMED_MAX: Final = 5
 _UNDER_WAY: Final = "the mirror is still working on the readings"
 _NEAR: Final = f"""FROM episodes WHERE {OF_LAYER} AND start_us >= coalesce(
@@ -44,9 +48,10 @@ class TwinExposure:
     Attributes:
         held_us: For how long the condition held, however short each episode was.
         unconfirmed_us: The further time since the last reading, if that met the condition.
+        gap_us: At most so much of `held_us` lies in gaps, and rests on a value that holds.
         recorded_held_us: `held_us` without corrections; None if they change nothing.
         first_us: With `last_us`, its first and last sample in the period, if it has any.
-        not_checked: Why parts of the period were not checked. The times are then lower bounds.
+        not_checked: Why parts of the period were not checked. The condition may have held there.
     """
 
     twin_id: str
@@ -54,6 +59,7 @@ class TwinExposure:
     episodes: int
     held_us: int
     unconfirmed_us: int
+    gap_us: int
     recorded_held_us: int | None
     first_us: int | None
     last_us: int | None
@@ -63,6 +69,8 @@ class TwinExposure:
     def remarks(self) -> str:
         """What limits its figures, in words."""
         remarks = [f"not fully checked, since {reason}" for reason in self.not_checked]
+        if self.gap_us:
+            remarks.append(f"up to {sentences.minutes(self.gap_us)} of them in gaps of the data")
         if self.unconfirmed_us:
             remarks.append(
                 f"perhaps {sentences.length(self.unconfirmed_us)} more, without readings"
@@ -87,6 +95,7 @@ class Exposure:
     affected: int
     held_us: int
     unconfirmed_us: int
+    gap_us: int
     complete: bool
     items: tuple[TwinExposure, ...]
     next: str | None
@@ -95,12 +104,17 @@ class Exposure:
 
     @property
     def summary(self) -> str:
-        """The answer in one sentence."""
+        """The answer in words."""
         subject, twins = f"condition of {self.rule}", plural(self.twins, "twin")
         if self.affected:
-            length = "at least " * (not self.complete) + sentences.length(self.held_us)
+            length = "at least " * (not (self.complete or self.gap_us)) + sentences.length(
+                self.held_us
+            )
+            gaps = f" Up to {sentences.length(self.gap_us)} of that had no readings." * bool(
+                self.gap_us
+            )
             share = f", on {self.affected:,} of {twins}" if self.twins > 1 else ""
-            return f"The {subject} held for {length}{share}."
+            return f"The {subject} held for {length}{share}.{gaps}"
         if self.complete:
             return f"No reading of {twins} met the {subject}."
         return f"Whether the {subject} held is not known: not all was checked."
@@ -115,6 +129,7 @@ class _Subject:
     inputs: Inputs | None = None
     blind: list[tuple[int, int, str]] = field(default_factory=list)
     times_us: list[int] = field(default_factory=list)
+    has_blank: bool = False
 
     def clear(self) -> Iterator[Period]:
         """Yields the times between the blind ones."""
@@ -152,6 +167,7 @@ def time_out_of_range(
     with opened_stores(view) as stores:
         subjects, warnings = _subjects(view, stores, rule, twin_id)
         _find_samples(view, subjects, period)
+        _find_blanks(view, subjects, period, (from_us is not None, to_us is not None))
         every = [_exposure(view, it, period) for it in subjects]
     every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
     for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
@@ -160,9 +176,17 @@ def time_out_of_range(
     first = max(paging.position[0], 0) if paging.position else 0
     page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
     return Exposure(
-        *(rule, len(every), sum(bool(it.episodes) for it in every)),
-        *(sum(it.held_us for it in every), sum(it.unconfirmed_us for it in every), not warnings),
-        *(tuple(page.items), page.next, view.height, tuple(warnings)),
+        rule=rule,
+        twins=len(every),
+        affected=sum(bool(it.episodes) for it in every),
+        held_us=sum(it.held_us for it in every),
+        unconfirmed_us=sum(it.unconfirmed_us for it in every),
+        gap_us=sum(it.gap_us for it in every),
+        complete=not warnings,
+        items=tuple(page.items),
+        next=page.next,
+        height=view.height,
+        warnings=tuple(warnings),
     )
 
 
@@ -276,18 +300,44 @@ def _find_samples(view: View, subjects: Sequence[_Subject], period: Period) -> N
             it.times_us += [reading[0] for reading in own]
 
 
+def _find_blanks(
+    view: View, subjects: Sequence[_Subject], period: Period, is_given: tuple[bool, bool]
+) -> None:
+    """Looks for a tenth of the period without readings. In a large fleet, only at its ends."""
+    wanted = list[tuple[_Subject, list[Lookup]]]()
+    for it in subjects:
+        if not (it.inputs and it.times_us):
+            continue
+        first_us, last_us = min(it.times_us), max(it.times_us)
+        from_us = period.from_us if is_given[0] else first_us
+        to_us = min(period.to_us, view.visibility.time_us) if any(is_given) else last_us
+        step_us = max((to_us - from_us) // _SLICES, HOUR_US)
+        it.has_blank = max(first_us - from_us, to_us - last_us) > step_us
+        if len(subjects) <= _SLICED_MAX and not it.has_blank:
+            series = [each for each in it.inputs.sources if is_series(each.key)]
+            wanted += [
+                (it, [Lookup(each, start_us, start_us + step_us + 1, False) for each in series])
+                for start_us in range(first_us, last_us - step_us, step_us)
+            ]
+    found = iter(nearest(view, [each for _, own in wanted for each in own], 1))
+    for it, own in wanted:
+        it.has_blank |= not any([*islice(found, len(own))])
+
+
 def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
     refuse_when_late(view.connection)
     reasons = {reason for *ends, reason in it.blind if _common(period, Period(*ends))}
     has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
     if has_samples and not it.times_us and not reasons:
         reasons.add("the period has no readings")
+    elif has_samples and it.has_blank and not reasons:
+        reasons.add("a part of the period has no readings")
     query = f"""SELECT state, reason, count(*), sum(held_us), min(start_us), max(counted_us),
-        count(end_us) {_NEAR} GROUP BY state, reason"""
+        count(end_us), sum(gap_us) {_NEAR} GROUP BY state, reason"""
     for as_recorded in it.track.layers:
-        count = held_us = open_us = 0
+        count = held_us = open_us = gap_us = 0
         for part in filter(None, (_common(period, clear) for clear in it.clear())):
-            for state, reason, number, sum_us, first_us, last_us, ended in all_rows(
+            for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
                 it.store, query, *it.near(part, as_recorded=as_recorded)
             ):
                 if state != State.HELD:
@@ -295,9 +345,11 @@ def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
                     continue
                 outside_us = max(part.from_us - first_us, 0) + max(last_us - part.to_us, 0)
                 count, held_us = count + number, held_us + max(int(sum_us) - outside_us, 0)
+                gap_us += int(gaps_us)
                 until_us = min(part.to_us, view.visibility.time_us)
                 open_us += max(until_us - max(last_us, part.from_us), 0) * (ended < number)
-        sums.append((count, held_us, open_us) if has_samples else (count, held_us + open_us, 0))
+        held_us, open_us = (held_us, open_us) if has_samples else (held_us + open_us, 0)
+        sums.append((count, held_us, open_us, min(gap_us, held_us)))
     return TwinExposure(
         *(it.track.twin_id, it.track.rule_version, *sums[0]),
         sums[-1][1] if sums[-1][1] != sums[0][1] else None,

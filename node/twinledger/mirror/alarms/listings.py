@@ -22,13 +22,16 @@ from sqlalchemy import (
     false,
     func,
     literal,
+    or_,
     select,
+    text,
     tuple_,
 )
 
 from twinledger.mirror.alarms import access
 from twinledger.mirror.alarms.answers import AlarmFilter
 from twinledger.mirror.alarms.coverage import Store
+from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
@@ -42,6 +45,7 @@ from twinledger.twins.access_rules import EVENTS
 _ALARMS: Final = schema.alarms.c
 _COUNTS: Final = schema.alarm_counts.c
 _ROWS: Final = episode_schema.alarms.c
+_IS_UNFIRED: Final = and_(_ROWS.firings == 0, _ROWS.kind.in_(access.OF_READINGS))
 _GROUP: Final = ("twin_id", "name", "closed", "rule")
 _ORDER: Final = ("height", "twin_id", "version")
 _BATCHES: Final = (4, 32, 256)
@@ -174,7 +178,7 @@ class PublicRows:
     def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
         """Yields them by an index."""
         del count
-        return _rows(self.view.connection, where, position, _allowed(self.view, _ROWS, where))
+        return _rows(self.view.connection, where, position, self._allowed(where))
 
     def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
         """Lets the database skip the others."""
@@ -182,15 +186,29 @@ class PublicRows:
         alike = ("state", "twin_id", "name", *["rule"] * bool(where.rule))
         newer = select(other.height).where(*(other[it] == _ROWS[it] for it in alike))
         conditions = [~newer.where(other.height > _ROWS.height).exists()]
-        conditions += _allowed(self.view, _ROWS, where)
-        return _rows(self.view.connection, where, position, conditions)
+        # The newest of a group may be hidden from a restricted reader.
+        conditions = conditions if self.view.visibility.whole or not self._has_guarded() else []
+        return _rows(self.view.connection, where, position, conditions + self._allowed(where))
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
         """Counts rows."""
         query = select(_ROWS.height).where(_ROWS.state.in_([*map(str, where.states)]))
-        query = query.where(*_wanted(_ROWS, where), *_allowed(self.view, _ROWS, where))
+        query = query.where(*_wanted(_ROWS, where), *self._allowed(where))
         count = self.view.scalar(select(func.count()).select_from(query.limit(most).subquery()))
         return count, count == most
+
+    def _has_guarded(self) -> bool:
+        query = select(_ROWS.rule).where(_IS_UNFIRED, text(access.IS_GUARDED)).limit(1)
+        return bool(self.view.once(PublicRows, partial(self.view.row, query)))
+
+    def _allowed(self, where: AlarmFilter) -> list[Sql]:
+        """Restates `access.sees_public`."""
+        view, conditions = self.view, _allowed(self.view, _ROWS, where)
+        if view.visibility.whole:
+            return conditions
+        key = _ROWS.twin_id, _ROWS.rule, _ROWS.rule_version, _ROWS.height
+        is_guarded = and_(_IS_UNFIRED, text(access.IS_GUARDED))
+        return [*conditions, or_(~is_guarded, disclosure.reads_inputs(view, *key))]
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,7 +291,7 @@ def _is_below(columns: Any, position: Key) -> Sql:
 
 def _wanted(columns: Any, where: AlarmFilter) -> list[Sql]:
     wanted = {"twin_id": where.twin_id, "name": where.name, "rule": where.rule}
-    return [columns[name] == text for name, text in wanted.items() if text]
+    return [columns[name] == it for name, it in wanted.items() if it]
 
 
 def _allowed(view: View, columns: Any, where: AlarmFilter) -> list[Sql]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from twinledger.ledger.untrusted import excerpt
@@ -37,7 +37,9 @@ def page(
         every = merged(it.entries(where, position, limit + 1) for it in listings_of(view, stores))
         entries, last = split([*islice(every, limit + 1)], limit, lambda it: it.key)
         notes = () if position else _warnings(view, stores, where, is_empty=not entries)
-    return replace(paging.page([_alarm(view, it) for it in entries], last), warnings=notes)
+        seen = [_seen_us(stores, it) for it in entries]
+    items = [_alarm(view, *it) for it in zip(entries, seen, strict=True)]
+    return replace(paging.page(items, last), warnings=notes)
 
 
 def groups(
@@ -52,13 +54,21 @@ def groups(
         listings = listings_of(view, stores)
         every = _heads(listings, where, position)
         heads, last = split([*islice(every, limit + 1)], limit, lambda it: it.key)
-        counts = [
-            sum(each.total(_of_group(where, it), _IN_GROUP_COUNTED)[0] for each in listings)
-            for it in heads
-        ]
+        items = [_group(view, stores, listings, _of_group(where, it), it) for it in heads]
         notes = () if position else _warnings(view, stores, where, is_empty=not heads)
-    items = [AlarmGroup(count, _alarm(view, it)) for count, it in zip(counts, heads, strict=True)]
     return replace(paging.page(items, last), warnings=notes)
+
+
+def _group(
+    view: View, stores: list[Store], listings: list[Listing], own: AlarmFilter, head: Entry
+) -> AlarmGroup:
+    count = sum(it.total(own, _IN_GROUP_COUNTED)[0] for it in listings)
+    newest, latest = _alarm(view, head, _seen_us(stores, head)), None
+    if count > 1:
+        rows = (islice(it.entries(own, None, PAGE_MAX), PAGE_MAX) for it in listings[1:])
+        last = max(chain(*rows), key=lambda it: it.key.time_us, default=head)
+        latest = _alarm(view, last, None) if last.key.time_us > newest.time_us else None
+    return AlarmGroup(count, newest, latest)
 
 
 def _heads(listings: list[Listing], where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
@@ -118,7 +128,9 @@ def covered(view: View, alarm: RaisedAlarm) -> tuple[bool, int]:
     with opened_stores(view) as stores:
         every = merged(it.entries(where, position, PAGE_MAX) for it in listings_of(view, stores))
         own = [it for it in islice(every, PAGE_MAX) if it.key.version <= alarm.version]
-    rows = (it.row for it in own if it.row and it.row.version == alarm.version)
+    rows = (
+        it.row for it in own if it.row and (alarm.is_private or it.key.version == alarm.version)
+    )
     return bool(own), sum(it.time_us > alarm.time_us for it in rows)
 
 
@@ -153,7 +165,13 @@ def _warnings(
     return (*notes, *coverage.doubts(view, stores, where.twin_id, where.rule))
 
 
-def _alarm(view: View, entry: Entry) -> RaisedAlarm:
+def _seen_us(stores: list[Store], entry: Entry) -> int | None:
+    own = (it for it in stores if it.is_private == entry.is_private)
+    return coverage.checked_until_us(next(own), entry.row) if entry.row else None
+
+
+def _alarm(view: View, entry: Entry, seen_us: int | None) -> RaisedAlarm:
     if entry.row:
-        return descriptions.of_row(view, entry.row, is_private=entry.is_private)
+        alarm = descriptions.of_row(view, entry.row, is_private=entry.is_private)
+        return replace(alarm, seen_at_us=seen_us)
     return descriptions.of_event(view, entry.key.twin_id, entry.key.version)

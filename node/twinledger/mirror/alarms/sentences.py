@@ -85,16 +85,16 @@ def summary(alarm: RaisedAlarm) -> str:
     return f"{subject}{text}{f' ({words})' if (words := status(alarm)) else ''}."
 
 
-def closing_step(alarm: RaisedAlarm, seen: Timestamp) -> tuple[Step, dict[str, object]]:
+def closing_step(alarm: RaisedAlarm) -> tuple[Step, dict[str, object]]:
     """Returns the command that closes an alarm and no later one, with its values."""
     values: dict[str, object] = {
         "twin": alarm.twin_id,
         "event": alarm.name,
         "version": alarm.version,
     }
-    if alarm.firings and not alarm.returned:
+    if alarm.seen_at_us is None:
         return Step.CLOSE_ALARM, values
-    return Step.CLOSE_SEEN_ALARM, values | {"time": seen.isoformat()}
+    return Step.CLOSE_SEEN_ALARM, values | {"time": Timestamp(alarm.seen_at_us).isoformat()}
 
 
 def remarks(spell: Spell) -> str:

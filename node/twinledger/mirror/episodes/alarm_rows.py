@@ -192,8 +192,9 @@ class AlarmTable:
     def _settled(self, alarm: Alarm) -> Alarm:
         if alarm.state in (AlarmState.MERGED, AlarmState.RESOLVED):
             return alarm._replace(wake_us=None)
-        if alarm.state == AlarmState.PENDING and alarm.known_us > self.now_us:
-            return alarm._replace(wake_us=alarm.known_us)
+        opens_us = max(alarm.known_us, alarm.wake_us or 0)
+        if alarm.state == AlarmState.PENDING and opens_us > self.now_us:
+            return alarm._replace(wake_us=opens_us)
         is_unfounded = alarm.verdict == Verdict.UNFOUNDED
         state, version, wake_us = (
             AlarmState.UNFOUNDED if is_unfounded else AlarmState.OPEN,
@@ -212,7 +213,7 @@ class AlarmTable:
 
     def _closings(self, alarm: Alarm) -> list[Any]:
         """Returns the first and the last closing that cover an alarm, from its present one on."""
-        query = """SELECT version, height, block_time_us FROM alarm_closings
+        query = """SELECT version, height, block_time_us, observed_at_us FROM alarm_closings
             WHERE twin_id = ? AND name = ? AND version >= ? AND through_version >= ? AND height <= ?
             AND (? OR block_time_us >= ? AND coalesce(observed_at_us, block_time_us) >= ?)
             ORDER BY version"""
@@ -228,7 +229,7 @@ class AlarmTable:
 
     def _return_us(self, alarm: Alarm, closing: Any) -> int | None:
         """Returns when an alarm opens again after a closing; None if nothing says that it will."""
-        version, height, closed_us = closing
+        version, height, closed_us, seen_us = closing
         if alarm.start_us is None:
             return None
         if alarm.state == AlarmState.OPEN and alarm.closed_version == version:
@@ -238,7 +239,9 @@ class AlarmTable:
         grace_us = max(grace_us, condition.rule.dead_time_us)
         if condition.silent:
             return closed_us + max(grace_us, HOUR_US) if alarm.holds else None
-        if alarm.peak_height > height:
+        if alarm.peak_height > height or (
+            seen_us is not None and block_time_us(self.view, alarm.peak_height) > seen_us
+        ):
             return 0
         if not alarm.holds and not condition.in_total:
             grace_us = max(grace_us, HOUR_US)

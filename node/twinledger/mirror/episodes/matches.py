@@ -13,21 +13,19 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.database import bulk, episode_schema
-from twinledger.mirror.episodes import lookups
+from twinledger.mirror.episodes import dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
-from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, State
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.rules.deciding import NOTICE_FAILED
 from twinledger.twins.rules.records import split_version_name, version_name
 
 EVENTS_MAX: Final = 1_000
 """The new events of one track that one step takes."""
-_DELIVERY_US: Final = 5 * SECOND_US
-"""How long a reading or a firing may be on its way, before time alone makes an alarm."""
 _FIGURES: Final = Episode._fields[:9]
 _COMPARED: Final = attrgetter("start_us", "end_us", "held_us", "peak")
 _EVENT: Final = """a.version, a.height, a.block_time_us,
@@ -66,6 +64,10 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
         else:
             names = track.twin_id, it.name, *split_version_name(it.author)
             alarm = Alarm(table.id_of(track.twin_id, it.version), *names, Kind.EVENT)
+            if it.name == NOTICE_FAILED and troubles.is_settled(
+                table.view, track, it.author, it.height
+            ):
+                alarm = alarm._replace(verdict=Verdict.UNFOUNDED)
             others.append(_fired(alarm, [it]))
         track.judged_version = it.version
     table.save(others, ())
@@ -115,7 +117,7 @@ def _span(track: Track, firing: Firing) -> tuple[int, int]:
 
 def _fired(alarm: Alarm, firings: Sequence[Firing]) -> Alarm:
     it = max(firings)
-    alarm = alarm._replace(firings=len(firings), time_us=it.time_us, known_us=0)
+    alarm = alarm._replace(firings=len(firings), time_us=it.time_us, known_us=0, wake_us=None)
     return alarm._replace(version=it.version, height=it.height, block_time_us=it.block_time_us)
 
 
@@ -235,7 +237,8 @@ class _Period:
     def _alarm(self, match: _Match, free_us: int) -> Alarm | None:
         anchor, firings = match.anchor, match.firings
         known = [it for it in match.rows if it.state != AlarmState.PENDING]
-        if not (known or firings or self._is_news(anchor, free_us)):
+        is_ready = not self._awaits_layer(anchor.start_us, anchor.to_us)
+        if not (known or firings or (is_ready and self._is_news(anchor, free_us))):
             return None
         alarm = match.rows[0] if match.rows else self._new(anchor.start_us)
         verdict = Verdict.AGREED if firings else Verdict.MISSED
@@ -250,7 +253,7 @@ class _Period:
             names = ("version", "height", "block_time_us", "known_us")
             alarm = alarm._replace(**{it: getattr(last, it) for it in names})
         else:
-            alarm = self._arisen(alarm, anchor, free_us)
+            alarm = dating.arisen(self._table, self._layer, alarm, anchor, free_us)
         if alarm.kind == Kind.TOTAL:
             return alarm._replace(time_us=lookups.total_reached_us(self._layer) or alarm.time_us)
         return alarm._replace(time_us=max(anchor.start_us + self._condition.duration_us, free_us))
@@ -262,7 +265,9 @@ class _Period:
             it.end_us is not None and it.end_us <= free_us
         ) or 0 < track.until_height <= it.first_height:
             return False
-        if it.height >= track.since_height and not condition.silent:
+        if (it.height >= track.since_height and not condition.silent) or (
+            condition.in_total and it.lasted
+        ):
             return True
         second, since_us = (
             condition.rule.second,
@@ -275,36 +280,10 @@ class _Period:
             >= track.since_height
         )
 
-    def _arisen(self, alarm: Alarm, it: Episode, free_us: int) -> Alarm:
-        """Returns a new alarm without a firing. No earlier closing may cover it."""
-        table, duration_us, since = (
-            self._table,
-            self._condition.duration_us,
-            self._track.since_height,
-        )
-        is_in_order = it.height == it.last_height and alarm.kind != Kind.TOTAL
-        height = max(it.first_height if is_in_order else it.height, since, alarm.corrected_height)
-        due_us = min(max(it.start_us + duration_us, free_us), table.now_us)
-        is_borne_out = it.lasted and it.counted_us >= free_us and it.height >= since
-        if self._condition.has_clock or (it.end_us is None and not is_borne_out):
-            left_us = max(duration_us - it.held_us, free_us - it.counted_us)
-            due_us = _DELIVERY_US + max(
-                max(it.counted_us, block_time_us(table.view, it.last_height)) + left_us,
-                block_time_us(table.view, since) + duration_us,
-            )
-            if self._condition.silent:
-                due_us = max(it.start_us, block_time_us(table.view, since)) + duration_us
-                due_us = max(due_us, free_us) + _DELIVERY_US
-            height = max(height, lookups.height_at(table.view, min(due_us, it.to_us)))
-            if it.end_us is None:  # after an outage, gateways need a moment to deliver
-                due_us = max(due_us, table.heard_us + min(duration_us, MINUTE_US))
-        alarm = table.arisen(alarm, min(height, table.view.height))
-        return alarm._replace(known_us=max(alarm.known_us, due_us))
-
     def _with_figures(self, alarm: Alarm, from_us: int, to_us: int, **figures: Any) -> Alarm:
         """Returns an alarm with the figures of a period, and those before any correction."""
         current, recorded = (
-            lookups.summed(each[_among(each, from_us, to_us)])
+            self._as_read(lookups.summed(each[_among(each, from_us, to_us)]))
             for each in (self._current, self._recorded)
         )
         both = [it for it in (current, recorded) if it]
@@ -319,11 +298,33 @@ class _Period:
             holds=self._holds(current),
             **figures,
         )
-        if (current and _COMPARED(current)) == (recorded and _COMPARED(recorded)):
+        is_same = (current and _COMPARED(current)) == (recorded and _COMPARED(recorded))
+        if is_same or self._awaits_layer(from_us, to_us):
             return alarm
         ends = min(it.start_us for it in both), max(it.to_us for it in both)
         height = lookups.corrected_height(self._table.view, self._track, *ends)
+        if current and current.peak_us and (not recorded or current.score > recorded.score):
+            at_peak = self._table.view, self._track, current.peak_us, current.peak_us
+            peak_height = max(alarm.peak_height, lookups.corrected_height(*at_peak))
+            alarm = alarm._replace(peak_height=peak_height)  # so an earlier closing lets it return
         return _corrected(alarm, height, recorded) if height else alarm
+
+    def _as_read(self, it: Episode | None) -> Episode | None:
+        """The end of its rule cuts an episode off, and says nothing about its last value."""
+        if not (it and self._condition.has_samples and it.end_us == self._track.inputs.end_us):
+            return it
+        tail_us = it.counted_us - it.moment_us
+        if it.gaps and GAP_US < tail_us <= it.gap_us:
+            it = it._replace(gaps=it.gaps - 1, gap_us=it.gap_us - tail_us)
+        return it._replace(held_us=it.held_us - tail_us, counted_us=it.moment_us)
+
+    def _awaits_layer(self, from_us: int, to_us: int) -> bool:
+        """Returns whether only one of two layers is scanned for a period. The other renews it."""
+        backlog = self._track.backlog if self._track.is_corrected else ()
+        return (
+            len({it.as_recorded for it in backlog if it.from_us < to_us and from_us < it.to_us})
+            == 1
+        )
 
     def _holds(self, episode: Episode | None) -> bool | None:
         if episode is None or episode.end_us is None:

@@ -11,13 +11,15 @@ from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
+from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, State
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import old_data, progress
 from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.definitions import RuleKind
+from twinledger.twins.rules.definitions import ActionKind, RuleKind
+from twinledger.twins.rules.records import version_name
 
 _FLUSH_US: Final = 5 * MINUTE_US
 """For how long a gateway may send its backlog, before a command that is left out is trouble."""
@@ -47,15 +49,31 @@ def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
         if is_part:
             _note_recall(table, twin_id, rule, height)
             continue
-        condition, text = condition_of(view, rule, version), detail or ""
-        is_dropout = condition.has_samples and "cannot take" in text and "null" in text
-        is_judged = condition.rule.kind is RuleKind.WHEN and bool(condition.names)
-        if is_judged and (is_dropout or text.endswith(UNKNOWN_DURATION)):
+        if _is_judged(condition_of(view, rule, version), detail):
             continue
         notice = """SELECT 1 FROM alarm_counts
             WHERE twin_id = ? AND name = ? AND rule = ? AND height >= ?"""
         if not all_rows(view.connection, notice, twin_id, NOTICE_FAILED, rule, height):
             _open(table, (twin_id, rule, version, Kind.FAILURE), height, reason=code or "")
+
+
+def _is_judged(condition: Condition, detail: str | None) -> bool:
+    """Returns whether a failure is about a dropout or a duration, which the episodes settle."""
+    text = detail or ""
+    is_dropout = condition.has_samples and "cannot take" in text and "null" in text
+    is_alarming = condition.rule.kind is RuleKind.WHEN and bool(condition.names)
+    return is_alarming and (is_dropout or text.endswith(UNKNOWN_DURATION))
+
+
+def is_settled(view: View, track: Track, author: str, height: int) -> bool:
+    """Returns whether a contract's `rule-failed` is about nothing but alarms that episodes have."""
+    condition = track.inputs.condition
+    is_own = author == version_name(track.rule, track.rule_version)
+    if not is_own or any(it.kind is not ActionKind.RAISE for it in condition.rule.actions):
+        return False
+    query = "SELECT detail FROM firings WHERE height = ? AND twin_id = ? AND rule = ? AND failed"
+    details = all_rows(view.connection, query, height, track.twin_id, track.rule)
+    return bool(details) and all(_is_judged(condition, it) for (it,) in details)
 
 
 def _note_recall(table: AlarmTable, twin_id: str, rule: str, height: int) -> None:

@@ -184,7 +184,7 @@ def _closed_height(view: View, row: Alarm) -> int:
 
 
 def _may_read(view: View, row: Alarm, *, is_private: bool) -> bool:
-    return (access.sees_private if is_private else access.reads_event)(view, row)
+    return (access.sees_private if is_private else access.sees_public)(view, row)
 
 
 def alarm_of(view: View, hook: Hook, row: Alarm, *, is_private: bool) -> RaisedAlarm:

@@ -98,8 +98,9 @@ def _service(url: str, tokens: dict[str, str]) -> Any:
 
 
 def _parsed(url: str) -> tuple[Any, dict[str, Any]]:
-    # After a raw / or ? in a password, a part of the credentials would count as the host.
+    # After a raw /, ? or @ in a password, a part of the credentials would count as the host.
     is_misread = re.match(r"[a-z]+://([^/?]*/[^?]*@|[^/?@]*:(?![0-9]+[/?])[^@]*\?.*@)", url)
+    is_misread = is_misread or re.match(r"[a-z]+://[^/?]*@[^?]*@", url)
     is_plain = re.fullmatch("[!-~]{1,2000}", url) and not {"#", "\\"} & set(url)
     for plugin, (schemes, _) in _PLUGINS.items() if is_plain and not is_misread else ():
         parse = plugin.parse_url if re.match(f"{schemes}://", url) else plugin.parse_native_url

@@ -75,7 +75,7 @@ def _url(text: str) -> str:
 
 
 def _not_the_secret(text: str) -> str:
-    if text.startswith(_SECRET_PREFIX):
+    if text.startswith(_SECRET_PREFIX) or "://" in text:
         raise ValueError("it names where the secret is, and must not be the secret itself")
     return text
 

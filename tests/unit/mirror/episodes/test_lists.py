@@ -6,11 +6,14 @@ from tests.support.execution.chain import MAKER, UTILITY, key_proof, signer
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
 from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
+from twinledger.mirror.episodes.checking import forget_episodes
+from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.twins.access_rules import Permission
 
 GUEST = "maker/guest"
@@ -192,3 +195,150 @@ def test_a_command_that_old_readings_keep_back_is_trouble_unless_it_soon_follows
     assert [it.kind for it in listed(public)] == ["unsent"] * is_slow
     report(0)
     assert (listed(public), len(listed(public, dismissed=True))) == ((), is_slow)
+
+
+def wait(box, minutes):
+    """Returns the new time, in the minutes of `at`."""
+    box.append(time_us=box.chain.now_us + minutes * MINUTE_US)
+    return (box.kept.now_us() - at(0)) / MINUTE_US
+
+
+def closing_of(alarm):
+    return op.close_alarm("box", alarm.name, alarm.version, seen_at=Timestamp(alarm.seen_at_us))
+
+
+def rebuild(box):
+    box.writer.store_episodes(forget_episodes)
+    destroy_private(box.kept.lake.folder.parent)
+    box.restart()
+
+
+def test_a_closing_covers_no_worse_reading_that_came_after_the_list(box):
+    box.adopt()
+    now = wait(box, 60)
+    box.send([(now - 15 + it, 9.0) for it in range(15)])
+    closing = closing_of(*listed(box))
+    wait(box, 3)
+    box.send([(now + 1, 30.0), (now + 2, 4.0)])
+    box.run(closing)
+    assert [(it.returned, it.episode.peak) for it in listed(box)] == [(True, 30)]
+
+
+@pytest.mark.parametrize("rest", [[None, *[11.0] * 12, 4.0], [None] * 13 + [4.0]])
+def test_an_episode_that_grows_long_enough_after_a_closing_is_open(box, rest):
+    box.adopt()
+    now = wait(box, 120)
+    box.send([*spell(now - 90, 12), (now - 15, 12.0), (now - 14, 12.0)])
+    box.run(closing_of(*listed(box)))
+    wait(box, 1)
+    box.send(zip((now - 13 + it for it in range(14)), rest, strict=True))
+    starts = [it.episode.start_us for it in listed(box, name="warm")]
+    rebuild(box)
+    assert starts == [it.episode.start_us for it in listed(box, name="warm")] == [at(now - 15)]
+
+
+def test_a_closing_from_a_lagging_list_covers_no_unlisted_alarm(private):
+    private.adopt()
+    now = wait(private, 120)
+    private.send(spell(now - 90, 12))
+    private.settle()
+    wait(private, 1)
+    private.send(spell(now - 40, 30, 40.0))
+    wait(private, 1)
+    private.run(closing_of(*ask(private, queries.page, settles=False).items))
+    assert [it.episode.peak for it in listed(private)] == [40]
+
+
+def test_a_closed_alarm_stays_closed_in_a_rebuilt_mirror_after_harmless_changes(box):
+    box.adopt()
+    box.send([(it, None if it % 8 == 7 else x) for it, x in spell(0, 25) if it != 5])
+    box.run(closing_of(*listed(box)))
+    wait(box, 1)
+    box.send([(5, 11.0)])
+    box.change(3, 12.0, 11.0)
+    rebuild(box)
+    assert (listed(box), [it.correction for it in listed(box, closed=True)]) == ((), [None])
+
+
+def test_the_version_of_a_private_alarm_does_not_date_it(private):
+    private.adopt()
+    private.send(spell(0, 12))
+    private.settle()
+    private.record("box", "battery", [(at(20), 3.3)])
+    assert listed(private)[0].version == ask(private, lambda it: it.twin("box").version)
+
+
+def test_a_missed_alarm_about_a_related_twin_is_only_for_those_who_may_read_that(public):
+    public.run(op.create_twin("secret"), op.relate("box", "feeds", "secret"))
+    public.adopt("when related(feeds).telemetry.heat > 8 then raise warm")
+    let_guest_read(public, "")
+    public.record("secret", "heat", [(at(0), 12.0), (at(1), 4.0)])
+    assert [it.verdict for it in listed(public, name="warm")] == ["missed"]
+    for query in (queries.page, queries.groups):
+        page = ask(public, query, identity=GUEST)
+        assert (page.items, "you may not read" in page.warnings[0]) == ((), True)
+    public.run(op.put_rule("secret", op.rule(f"identity:{GUEST}", [Permission.READ])))
+    assert ask(public, queries.open_count, identity=GUEST) == (1, False)
+
+
+def test_an_upload_of_old_readings_does_not_hide_the_alarm_that_holds(box):
+    box.adopt()
+    box.send(spell(200, 20, 30.0)[:-1])
+    box.settle()
+    box.send([(it, None if it == 7 else x) for it, x in spell(0, 15)])
+    (group,) = ask(box, queries.groups).items
+    assert (group.newest.episode.peak, group.latest.episode.peak, group.latest.holds) == (
+        12,
+        30,
+        True,
+    )
+
+
+def test_time_out_of_range_tells_what_rests_on_gaps_and_what_has_no_readings(box):
+    box.adopt()
+    box.send([(0, 4.0), (1, 12.0), (1200, 4.0), (1201, 4.0)])
+    answer = ask(box, exposure.time_out_of_range, RULE, from_us=at(0), to_us=at(1202))
+    assert (answer.held_us, answer.gap_us, answer.complete) == (1199 * MINUTE_US,) * 2 + (False,)
+    assert answer.summary.endswith("Up to 19 hours and 59 minutes of that had no readings.")
+    answer = ask(box, exposure.time_out_of_range, RULE, from_us=at(1200), to_us=at(2000))
+    assert answer.items[0].not_checked == ("a part of the period has no readings",)
+    assert ask(box, exposure.time_out_of_range, RULE, from_us=at(1200), to_us=at(1230)).complete
+
+
+def test_a_closed_alarm_returns_if_a_correction_makes_it_worse_and_only_then(box):
+    box.adopt()
+    box.send(spell(0, 15))
+    box.run(closing_of(*listed(box)))
+    box.change(2, 12.0, 11.0)
+    assert listed(box) == ()
+    box.change(3, 12.0, 120.0)
+    assert [(it.returned, it.episode.peak) for it in listed(box)] == [(True, 120)]
+
+
+def test_the_end_of_a_version_adds_no_time_to_its_alarm(box):
+    box.adopt()
+    box.send(spell(0, 21)[:-1])
+    box.settle()
+    box.adopt("when telemetry.heat > 50 for 10m then raise warm", version=2)
+    assert [(it.episode.held_us, it.episode.gaps) for it in listed(box)] == [(20 * MINUTE_US, 0)]
+
+
+def test_a_contract_s_notice_about_a_corrected_duration_is_dismissed(public):
+    public.adopt("follows the twin when telemetry.heat > 8 for 10m then raise warm")
+    public.send(spell(0, 15))
+    public.change(3, 12.0, 11.0)
+    assert [it.name for it in listed(public)] == ["warm"]
+    assert [it.name for it in listed(public, dismissed=True)] == ["rule-failed"]
+
+
+def test_a_silence_grows_while_it_lasts(box):
+    box.adopt("when silent(telemetry.heat) for 2m then raise quiet")
+    box.send([(wait(box, 1), 1.0)])
+    box.settle(9)
+    assert [it.episode.held_us // MINUTE_US for it in listed(box)] == [9]
+
+
+def test_a_total_that_is_reached_already_is_an_alarm_when_its_rule_is_accepted(box):
+    box.send(spell(0, 25) + spell(60, 25))
+    box.adopt("when telemetry.heat > 8 for 45m in total then raise spoiled")
+    assert [it.episode.held_us for it in listed(box)] == [50 * MINUTE_US]

@@ -129,13 +129,13 @@ class AlarmsToClose:
 
     Attributes:
         through_version: The `version` of the newest that you have seen. Later ones stay open.
-        seen_at: When you listed them. Alarms without an event that arose later stay open.
+        seen_at_us: Its `seen_at_us`. The closing then covers nothing that the list lacked.
     """
 
     name: str
     through_version: int
     reason: str = ""
-    seen_at: str | None = None
+    seen_at_us: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

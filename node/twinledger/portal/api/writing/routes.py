@@ -219,7 +219,7 @@ async def offer_twin(write: Write, body: bodies.NewOwner) -> Response:
 async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
     """Closes the twin's alarms of one name."""
     closing = body.name, body.through_version, body.reason
-    seen_us = bodies.time_us_of("seen_at", body.seen_at)
+    seen_us = bodies.time_us_of("seen_at", None, body.seen_at_us)
     seen_at = None if seen_us is None else Timestamp(seen_us)
     return await _change(write, agreements.close_alarm(write.twin_id, *closing, seen_at))
 

@@ -31,15 +31,13 @@ _PREVIEW: Final = """setTimeout(() => {
 })"""
 
 
-def button(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> Tag:
+def button(visit: Visit, alarm: RaisedAlarm) -> Tag:
     """Adds the button that opens `close_alarm_form`."""
     label = f"Close {alarm.name} of {alarm.twin_id}"
-    return elements.button(
-        "Close…", partial(close_alarm_form, visit, alarm, seen_us), aria_label=label
-    )
+    return elements.button("Close…", partial(close_alarm_form, visit, alarm), aria_label=label)
 
 
-async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> None:
+async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
     """Opens the form that closes an alarm and the earlier ones of its name, but no later one."""
     title = f"Close {alarm.name} of {alarm.twin_id}"
     dialog = Dialog(visit.overlay, title)
@@ -55,7 +53,7 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm, seen_us: int) -> No
             await visit.ask(_owner_if_open, alarm)
             readers = sorted({own} if fields.get("readers") == "own" else {own, owner})
             note = forms.one_line(fields.get("reason", ""))
-            await _confirm(visit, alarm, seen_us, note, photo, readers)
+            await _confirm(visit, alarm, note, photo, readers)
 
         elements.line(
             f"This closes the alarm of {words.moment(alarm.time_us)} and earlier ones like it.",
@@ -91,7 +89,7 @@ def _owner_if_open(view: View, alarm: RaisedAlarm) -> tuple[str, int]:
 
 
 async def _confirm(
-    visit: Visit, alarm: RaisedAlarm, seen_us: int, note: str, field: FileField, readers: list[str]
+    visit: Visit, alarm: RaisedAlarm, note: str, field: FileField, readers: list[str]
 ) -> None:
     async def finish(_result: Result) -> None:
         field.release()
@@ -99,7 +97,7 @@ async def _confirm(
         await visit.refresh()
 
     closing = alarm.twin_id, alarm.name, alarm.version, note
-    seen_at = Timestamp(seen_us) if alarm.returned or not alarm.firings else None
+    seen_at = None if alarm.seen_at_us is None else Timestamp(alarm.seen_at_us)
     action, details = agreements.close_alarm(*closing, seen_at), None
     if photo := await field.read():
         if photo.media_type not in PICTURES or not photo.content:

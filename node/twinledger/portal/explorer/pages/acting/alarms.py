@@ -1,10 +1,9 @@
 """The page of alarms, and the open ones on a twin's page."""
 
 from collections.abc import Awaitable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path
 from twinledger.mirror.alarms import coverage, queries
 from twinledger.mirror.alarms import sentences as alarm_sentences
@@ -45,7 +44,6 @@ class Listed:
         files: The files that came with closings, by the twin and version of each alarm.
         corrections: By the same keys, the sentence for an event without an episode whose reading
             was corrected.
-        seen_us: When it was read. A closing covers no alarm that arose later.
     """
 
     groups: Sequence[AlarmGroup]
@@ -56,7 +54,6 @@ class Listed:
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
     corrections: Mapping[tuple[str, int], str]
-    seen_us: int = field(compare=False)
 
 
 def _listed(
@@ -88,9 +85,7 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         if each.rule and each.firings and not each.correction
     ]
     corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
-    return Listed(
-        groups, None, (), retired, can_close, closable, files, corrections, view.visibility.time_us
-    )
+    return Listed(groups, None, (), retired, can_close, closable, files, corrections)
 
 
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
@@ -163,7 +158,7 @@ def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
 
 def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
     """Adds a group of alarms, with its closing or the means to close it."""
-    alarm = group.newest
+    alarm = group.latest or group.newest
     with elements.line(classes="entry update"):
         sentences.when(alarm.time_us)
         with elements.line(classes="grows"):
@@ -182,7 +177,9 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             if alarm.closing:
                 _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
             elif alarm.state is AlarmState.OPEN:
-                _means_to_close(visit, alarm, listed)
+                _means_to_close(
+                    visit, replace(group.newest, time_us=alarm.time_us, holds=alarm.holds), listed
+                )
         if group.count > 1:
             rule = visit.parameter("rule") if names_twin else ""
             parameters = {"twin": alarm.twin_id, "name": alarm.name, "rule": rule}
@@ -202,7 +199,7 @@ def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
     if not (listed.can_close and can_sign(visit.request)):
         _how_to_close(visit, alarm, listed)
     elif (alarm.twin_id, alarm.name) in listed.closable:
-        closing.button(visit, alarm, listed.seen_us).classes("below")
+        closing.button(visit, alarm).classes("below")
     else:
         elements.note("You have no right to close it.")
 
@@ -223,7 +220,8 @@ def _value_text(alarm: RaisedAlarm) -> str:
 
 
 def _source(group: AlarmGroup) -> None:
-    alarm, origin = group.newest, group.newest.origin
+    alarm = group.latest or group.newest
+    origin = alarm.origin
     with elements.note():
         elements.authors("the newest by " if group.count > 1 else "by ", origin.authors, ", ")
         if alarm.firings or alarm.explanation:
@@ -252,7 +250,7 @@ def _how_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
             elements.note("Alarms can be closed once the members have voted for protocol 2.")
             return
         elements.note(advice.why_no_buttons(visit))
-        step, values = alarm_sentences.closing_step(alarm, Timestamp(listed.seen_us))
+        step, values = alarm_sentences.closing_step(alarm)
         Tag("pre", text=step.command(**values), tabindex=0)
         elements.note(
             "Run it with your own profile, and add --reason if you like. It closes this alarm and"

@@ -1,0 +1,79 @@
+"""When an episode without a firing became an alarm. No closing from before then covers it.
+
+That follows from the blocks, so mirrors agree however late they read them. If in doubt the date is
+later, which can open a closed alarm again but hides none.
+"""
+
+from typing import Final
+
+from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes import lookups
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable, Kind
+from twinledger.mirror.episodes.pieces import Episode
+from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.answers import is_series
+
+_DELIVERY_US: Final = 5 * SECOND_US
+"""How long a reading or a firing may be on its way, before time alone makes an alarm."""
+_CONFIRMING_MAX: Final = 20
+
+
+def arisen(table: AlarmTable, layer: Layer, alarm: Alarm, it: Episode, free_us: int) -> Alarm:
+    """Returns a new alarm with its block and its time. A dead time lasts until `free_us`."""
+    track, view, wake_us = layer.track, table.view, None
+    condition, since = track.inputs.condition, track.since_height
+    duration_us, is_total = condition.duration_us, alarm.kind == Kind.TOTAL
+    is_in_order = it.height == it.last_height and not is_total
+    height = it.first_height if is_in_order else it.height
+    reached_us = max(it.start_us + duration_us, free_us)
+    is_borne_out = it.lasted and it.counted_us >= free_us and it.height >= since
+    if condition.has_clock or (it.end_us is None and not is_borne_out):
+        left_us = max(duration_us - it.held_us, free_us - it.counted_us)
+        due_us = max(it.counted_us, block_time_us(view, it.last_height)) + left_us
+        if condition.silent:
+            due_us = reached_us
+        due_us = max(due_us, block_time_us(view, since) + duration_us) + _DELIVERY_US
+        height = max(height, lookups.height_at(view, min(due_us, it.to_us)))
+        if it.end_us is None:  # after an outage, gateways need a moment to deliver
+            wake_us = table.heard_us + min(duration_us, MINUTE_US)
+    else:
+        reached_us = (lookups.total_reached_us(layer) or 0) if is_total else reached_us
+        shown_height, due_us = _shown(table, track, alarm, it, reached_us)
+        is_simple = len(condition.paths) == 1 and not is_total
+        height = max(shown_height, it.first_height if is_simple else height)
+    if alarm.recorded_held_us is None or alarm.recorded_held_us < duration_us:
+        height = max(height, alarm.corrected_height)
+    alarm = table.arisen(alarm, min(max(height, since), view.height))
+    return alarm._replace(known_us=max(alarm.known_us, due_us), wake_us=wake_us)
+
+
+def _shown(
+    table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
+) -> tuple[int, int]:
+    """Returns the block from which an episode was known to last until a time, and the moment."""
+    view, series = table.view, [each for each in track.inputs.sources if is_series(each.key)]
+    moment_us, is_simple = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
+    is_whole = is_simple and it.confirmed and alarm.kind != Kind.TOTAL
+    if not series or (is_whole and it.height == it.first_height):
+        return it.height if is_whole else it.first_height, moment_us
+    query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND name = ? LIMIT 1"
+    if table.is_private and not all_rows(view.connection, query, alarm.twin_id, alarm.name):
+        return it.height if is_whole else view.height, moment_us  # the lake is slow to ask
+
+    def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
+        wanted = [Lookup(each, from_us, to_us, False) for each in series]
+        return [(each[0], each[3]) for own in nearest(view, wanted, count) for each in own]
+
+    begun = max((height for _, height in readings(0, it.start_us + 1, -1)), default=0)
+    later = readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
+    shown = max(begun, min((height for _, height in later), default=it.height))
+    for last_us, height in sorted(readings(it.start_us, reached_us, -1))[-1:]:
+        heard_us = max(last_us, block_time_us(view, max(height, begun)))
+        due_us = heard_us + reached_us - last_us + _DELIVERY_US
+        if due_us < block_time_us(view, shown):  # its value had held until then
+            return lookups.height_at(view, due_us), due_us
+    return shown, moment_us
