@@ -189,7 +189,7 @@ class SecondEdition(WithRules, Binding, Corrections):
             if not (firing and self.fire_within(share, rule, firing.plan)):
                 self.fail(rule)
             elif firing.values is not None:
-                self.begun[rule.version, rule.twin_id] = firing
+                self.begin_fan_out(rule, firing)
         for rule in running:
             if rule.tree["kind"] == "require" and "second" in rule.tree:
                 Turn(self, rule, self.before, self.series_of(rule.twin_id)).require(
@@ -202,6 +202,9 @@ class SecondEdition(WithRules, Binding, Corrections):
         for rule in rules:
             if self.has_terms(rule.version):
                 self.stage_6(rule)
+
+    def begin_fan_out(self, rule: Rule, firing: Firing) -> None:
+        self.begun[rule.version, rule.twin_id] = firing
 
     def need_mended(self, turn: Turn, end: Moment) -> None:
         """Under version 2 nothing excuses a requirement that is not true at the end."""

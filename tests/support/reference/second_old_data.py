@@ -205,6 +205,21 @@ class OldData(SecondEdition):
         times = [(int(it["origin"]["block_time"]), it.get("latest_us", 2**63)) for it in records]
         return max(map(min, times), default=0)
 
+    def begin_fan_out(self, rule: Rule, firing: Firing) -> None:
+        name, number = rule.version.split("@")
+        record, values, olds = get(self.state, f"fan-out/{rule.twin_id}/{name}"), firing.values, []
+        if earlier := self.begun.get((rule.version, rule.twin_id)):
+            olds = earlier.values
+        elif record and record["version"] == int(number):
+            is_open = not record["finished"] or self.below(self.skipped(rule))
+            olds = record["values"] if is_open else []
+        if olds and not all(values):
+            desired = desired_in(next(it for it in rule.tree["actions"] if "each" in it))
+            if any(desired[at] and olds[at] and not values[at] for at in range(len(olds))):
+                return
+            values = [new or old for new, old in zip(values, olds, strict=True)]
+        super().begin_fan_out(rule, firing._replace(values=values))
+
     # "Mending a series"
 
     def correct_samples(self, m: Any) -> Any:

@@ -131,6 +131,18 @@ def run_old_data(chain: Chain) -> None:
     expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
 
 
+def run_open_recall(chain: Chain) -> None:
+    """A desired value is made up for while a twin is skipped, and old data does not cancel it."""
+    then = "then set desired.on = false, bad = true on each includes"
+    ruled(f"when telemetry.t > 100 at most once in 1h {then}", chain=chain, protocol=3)
+    lock = put_rule("part", f"{US}:operator", Permission.WRITE, effect=Effect.REVOKE)
+    expect(chain, "COMMITTED", create("part"), relate("pump", "includes", "part"), lock)
+    for readings in ({-30: 130, -25: 60}, {0: 130}, {-600: 130}):
+        expect(chain, "COMMITTED", samples(start_us=chain.now_us, t=readings))
+    retry = op.trigger_rule("utility/a", "pump")
+    expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
+
+
 def run_strict_counter(chain: Chain, order: str, step: float) -> None:
     """A typo is corrected under a strict rule, and then withdrawn."""
     strict = f"require !has(before.telemetry.t) || telemetry.t {order} before.telemetry.t"
@@ -154,6 +166,7 @@ def chains() -> Iterator[dict[str, object]]:
         ("room for series", begun(), run_room_for_series),
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
+        ("open recall", begun(), run_open_recall),
         ("rising ints", begun(), partial(run_strict_counter, order=">", step=1)),
         ("falling doubles", begun(), partial(run_strict_counter, order="<", step=-0.5)),
         *[

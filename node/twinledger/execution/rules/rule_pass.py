@@ -51,9 +51,15 @@ from twinledger.twins.rules.deciding import (
 )
 from twinledger.twins.rules.definitions import Action, RuleKind
 from twinledger.twins.rules.evaluating import EvaluationError
-from twinledger.twins.rules.old_data import SINCE_PROTOCOL
+from twinledger.twins.rules.old_data import SINCE_PROTOCOL, drops_desired
 from twinledger.twins.rules.planning import plan_action
-from twinledger.twins.rules.progress import FanOut, encode_skipped, fan_out_key, skipped_prefix
+from twinledger.twins.rules.progress import (
+    FanOut,
+    encode_skipped,
+    fan_out_key,
+    find_fan_out,
+    skipped_prefix,
+)
 from twinledger.twins.tree import leaf_salt
 
 _PAGE: Final = 512
@@ -119,7 +125,7 @@ class RulePass:
         for firing in firings:
             self.failed_operation = firing.bound.last_operation
             if self._fire(draft, firing) and firing.values is not None:
-                begun[_fan_out_key(firing.bound, firing.rule)] = _beginning(draft, firing)
+                _begin(draft, firing, firing.values, begun)
         for bound in twins:
             self.failed_operation = bound.last_operation
             done.require_all(draft, bound, None)
@@ -355,9 +361,23 @@ def _ids_after(state: Overlay, prefix: bytes, cursor: str) -> list[str]:
     return [key[len(prefix) :].decode() for key in keys]
 
 
-def _beginning(state: Overlay, firing: Firing) -> FanOut:
-    """Returns the fan-out that a firing begins. It takes the place of any that is not finished."""
-    action, cause = firing.rule.definition.fan_out, firing.cause
-    name = "" if action is None else action.relationship
-    total = tallies.named_count(state, firing.bound.twin.twin_id, name)
-    return FanOut(_version(firing.rule), cause.time_us, firing.values or (), total)
+def _begin(
+    state: Overlay, firing: Firing, values: tuple[bytes, ...], begun: dict[bytes, FanOut]
+) -> None:
+    """Begins a firing's fan-out. It takes the place of the last one, unless that loses values."""
+    bound, rule, action = firing.bound, firing.rule, firing.rule.definition.fan_out
+    if action is None:
+        return
+    key, skipped = _fan_out_key(bound, rule), _skipped_prefix(bound, rule)
+    if b"" in values:
+        last = begun.get(key) or find_fan_out(state, bound.twin.twin_id, rule.full_name)
+        if (
+            last is not None
+            and last.version == _version(rule)
+            and (not last.finished or state.keys_after(skipped, skipped, 1))
+        ):
+            if drops_desired(action, values, last.values):
+                return
+            values = tuple([new or old for new, old in zip(values, last.values, strict=True)])
+    total = tallies.named_count(state, bound.twin.twin_id, action.relationship)
+    begun[key] = FanOut(_version(rule), firing.cause.time_us, values, total)

@@ -99,6 +99,12 @@ def commands(action: Action) -> bool:
     return action.kind is ActionKind.SEND
 
 
+def drops_desired(action: Action, values: tuple[bytes, ...], earlier: tuple[bytes, ...]) -> bool:
+    """Returns whether a `set` on each twin leaves out a desired value that an earlier one has."""
+    assigned = zip(action.assignments, values, earlier, strict=True)
+    return any(path.startswith(_DESIRED) and old and not new for (path, _), new, old in assigned)
+
+
 def witnesses(
     condition: Node, rules: Iterable[Definition], read: Read, now_us: int, budget: Budget
 ) -> tuple[set[str], set[str]]:

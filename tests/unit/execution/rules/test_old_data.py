@@ -1,5 +1,7 @@
 """Under protocol 3 old data commands no machine, and is no sign of life."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.execution.chain import START_US
@@ -7,11 +9,13 @@ from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ru
 from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopt, reported
 from tests.support.ledger.refusals import refused
-from tests.support.ledger.wire import create, relate, set_, update
+from tests.support.ledger.wire import create, delete_rule, put_rule, relate, set_, update
 from tests.support.reference.comparison import Both
 from twinledger.client.operations import trigger_rule
 from twinledger.ledger.errors import Code
+from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.node.services.before_protocol_3 import check_snapshot
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.series.corrections import SampleChange
 
 STOP = "when telemetry.t > 100 then send stop within 5m raise hot"
@@ -215,6 +219,41 @@ def test_each_related_twin_gets_only_what_is_not_left_out():
     result = chain.submit(samples(t={0: 130, 5: 60}))
     assert did(result) == [["VALUE_IS_LATE"], ["DEADLINE_PASSED"], ["TWIN_UPDATED"]]
     assert (reported(chain, "part"), reported(chain, "part", "desired")) == ({"state": "hot"}, {})
+
+
+def with_parts(chain, count):
+    parts = [f"part-{number:02}" for number in range(count)]
+    for each in parts:
+        assert chain.submit(create(each), relate("pump", "includes", each)).committed
+    return parts
+
+
+def test_old_data_does_not_cancel_a_recall_that_is_under_way():
+    small = Both(replace(DEFAULT_LIMITS, max_block_work=30_000))
+    chain = ruled(f"{CUT_OUT} on each includes", chain=small, protocol=3)
+    parts = with_parts(chain, 24)
+    at(chain, 60, live(t={60: 130}))
+    assert reported(chain, parts[-1], "desired") == {}
+    assert did(at(chain, 60, samples(t={0: 130, 5: 60}))) == [["VALUE_IS_LATE"]]
+    while at(chain, 61, TRIGGER).committed:
+        pass
+    assert all(reported(chain, each, "desired") == {"power": 0} for each in parts)
+
+
+@pytest.mark.parametrize(
+    "batches",
+    [[{60: 130}, {-600: 130}], [{30: 130, 35: 60}, {60: 130}]],
+    ids=["old data follows", "the desired value is made up for"],
+)
+def test_a_skipped_twin_still_gets_every_value(batches):
+    chain = under_3(CUT_OUT.replace("then", "at most once in 1h then") + " on each includes")
+    [part], operators = with_parts(chain, 1), "member:utility:operator"
+    chain.submit(put_rule(part, operators, Permission.WRITE, effect=Effect.REVOKE))
+    assert all(at(chain, 60, live(t=each)).firings for each in batches)
+    assert reported(chain, part) == {}
+    assert at(chain, 61, delete_rule(part, operators, effect=Effect.REVOKE), TRIGGER).committed
+    assert reported(chain, part) == {"state": "hot"}
+    assert reported(chain, part, "desired") == {"power": 0}
 
 
 def test_a_rule_with_terms_has_not_failed_by_leaving_something_out():
