@@ -167,7 +167,7 @@ def _episode_lines(trial: Trial) -> Iterator[str]:
     if count:
         yield f"Its condition held in {phrases.plural(count, 'episode')}{rest}:"
     for it in trial.episodes:
-        figures = [phrases.plural(round(it.minutes), "minute") + " so far" * (it.end_us is None)]
+        figures = [phrases.plural(round(it.minutes), "minute") + " or more" * (it.end_us is None)]
         if it.peak is not None:
             figures.append(f"peak {phrases.rounded(it.peak)} {it.unit}".rstrip())
         figures += [phrases.plural(it.gaps, "gap")] * (it.gaps > 0)

@@ -243,7 +243,7 @@ class AlarmTable:
             seen_us is not None and block_time_us(self.view, alarm.peak_height) > seen_us
         ):
             return 0
-        if not alarm.holds and not condition.in_total:
-            grace_us = max(grace_us, HOUR_US)
+        if not (alarm.holds or condition.in_total) and alarm.moment_us < closed_us:
+            grace_us = max(grace_us, HOUR_US)  # its last readings were on their way
         goes_on = alarm.last_height > height and abs(alarm.moment_us - closed_us) >= grace_us
         return 0 if goes_on else None

@@ -16,6 +16,7 @@ from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.view import View
 
 _DELIVERY_US: Final = 5 * SECOND_US
 """How long a reading or a firing may be on its way, before time alone makes an alarm."""
@@ -55,7 +56,7 @@ def _shown(
     table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
-    view, series = table.view, [each for each in track.inputs.sources if is_series(each.key)]
+    view, series = table.view, any(is_series(each.key) for each in track.inputs.sources)
     moment_us, is_simple = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
     is_whole = is_simple and it.confirmed and alarm.kind != Kind.TOTAL
     if not series or (is_whole and it.height == it.first_height):
@@ -63,17 +64,37 @@ def _shown(
     query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND name = ? LIMIT 1"
     if table.is_private and not all_rows(view.connection, query, alarm.twin_id, alarm.name):
         return it.height if is_whole else view.height, moment_us  # the lake is slow to ask
+    return _by_readings(view, track, it, reached_us, as_recorded=False) or (it.height, moment_us)
+
+
+def was_alarm(view: View, track: Track, it: Episode) -> bool:
+    """Returns whether an episode as it was recorded was an alarm before its correction."""
+    condition = track.inputs.condition
+    reached_us = it.start_us + condition.duration_us
+    height = lookups.corrected_height(view, track, it.start_us, min(reached_us, it.to_us))
+    if condition.has_clock or condition.in_total or not height or it.to_us < reached_us:
+        return it.lasted and it.confirmed
+    shown = _by_readings(view, track, it, reached_us, as_recorded=True)
+    return shown is not None and shown[0] < height
+
+
+def _by_readings(
+    view: View, track: Track, it: Episode, reached_us: int, *, as_recorded: bool
+) -> tuple[int, int] | None:
+    """Does the work of `_shown`. Returns None if nothing has shown it up to the view's block."""
+    series = [each for each in track.inputs.sources if is_series(each.key)]
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
-        wanted = [Lookup(each, from_us, to_us, False) for each in series]
+        wanted = [Lookup(each, from_us, to_us, as_recorded) for each in series]
         return [(each[0], each[3]) for own in nearest(view, wanted, count) for each in own]
 
     begun = max((height for _, height in readings(0, it.start_us + 1, -1)), default=0)
-    later = readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
-    shown = max(begun, min((height for _, height in later), default=it.height))
+    later = [
+        max(begun, height) for _, height in readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
+    ]
+    shown_us = block_time_us(view, min(later, default=view.height))
     for last_us, height in sorted(readings(it.start_us, reached_us, -1))[-1:]:
         heard_us = max(last_us, block_time_us(view, max(height, begun)))
-        due_us = heard_us + reached_us - last_us + _DELIVERY_US
-        if due_us < block_time_us(view, shown):  # its value had held until then
-            return lookups.height_at(view, due_us), due_us
-    return shown, moment_us
+        if (due_us := heard_us + reached_us - last_us + _DELIVERY_US) < shown_us:
+            return lookups.height_at(view, due_us), due_us  # its value had held until then
+    return (min(later), min(reached_us, shown_us)) if later else None

@@ -196,14 +196,15 @@ class _Period:
 
     def _matches(self) -> list[_Match]:
         current = [it for it in self._current if it.lasted or it.end_us is None]
+        if self._condition.silent:  # buffered readings may put it wholly before the rule
+            current = [it for it in current if self._is_news(it, 0)]
         matches = [_Match(it) for it in current]
-        for it in self._recorded:
-            if it.lasted and it.confirmed:
-                near = _among(current, it.start_us, it.to_us)
-                if not any(each.lasted for each in current[near]):
-                    end_us = current[near][0].start_us if current[near] else it.end_us
-                    if end_us is None or end_us > it.start_us:
-                        matches.append(_Match(it._replace(end_us=end_us)))
+        for it in self._recorded if self._track.is_corrected else ():
+            near = current[_among(current, it.start_us, it.to_us)]
+            end_us = near[0].start_us if near else it.end_us
+            is_gone = not any(each.lasted for each in near) and (end_us or END_US) > it.start_us
+            if is_gone and dating.was_alarm(self._table.view, self._track, it):
+                matches.append(_Match(it._replace(end_us=end_us)))
         return sorted(matches, key=lambda it: it.anchor.start_us)
 
     def _old_firings(self) -> list[Firing]:
@@ -256,6 +257,7 @@ class _Period:
             alarm = dating.arisen(self._table, self._layer, alarm, anchor, free_us)
         if alarm.kind == Kind.TOTAL:
             return alarm._replace(time_us=lookups.total_reached_us(self._layer) or alarm.time_us)
+        free_us = free_us if free_us < anchor.to_us else 0  # a late episode began that dead time
         return alarm._replace(time_us=max(anchor.start_us + self._condition.duration_us, free_us))
 
     def _is_news(self, it: Episode, free_us: int) -> bool:
@@ -303,6 +305,8 @@ class _Period:
             return alarm
         ends = min(it.start_us for it in both), max(it.to_us for it in both)
         height = lookups.corrected_height(self._table.view, self._track, *ends)
+        if recorded:  # a reading that let it return has done so for good
+            alarm = alarm._replace(peak_height=max(alarm.peak_height, recorded.peak_height))
         if current and current.peak_us and (not recorded or current.score > recorded.score):
             at_peak = self._table.view, self._track, current.peak_us, current.peak_us
             peak_height = max(alarm.peak_height, lookups.corrected_height(*at_peak))

@@ -342,3 +342,24 @@ def test_a_total_that_is_reached_already_is_an_alarm_when_its_rule_is_accepted(b
     box.send(spell(0, 25) + spell(60, 25))
     box.adopt("when telemetry.heat > 8 for 45m in total then raise spoiled")
     assert [it.episode.held_us for it in listed(box)] == [50 * MINUTE_US]
+
+
+def test_a_closed_alarm_returns_even_if_its_end_comes_with_the_readings_that_go_on(box):
+    box.adopt()
+    now = wait(box, 30)
+    box.send([(now - 11, 9.0), (now, 9.0)])
+    box.run(closing_of(*listed(box)))
+    wait(box, 50)
+    box.send([(now + 10, 9.0), (now + 40, 9.0), (now + 44, 4.0)])
+    assert [(it.returned, it.holds) for it in listed(box)] == [(True, False)]
+
+
+@pytest.mark.parametrize("minutes", [0, 40])
+def test_a_mirror_that_was_down_has_a_corrected_alarm_only_if_it_had_been_due(private, minutes):
+    private.adopt()
+    private.send([(start := wait(private, 1), 90.0)])
+    wait(private, minutes)
+    private.change(start, 90.0, 4.0)
+    now = wait(private, 300)
+    private.send([(now - 1, 9.0), (now, 4.0)])
+    assert [it.correction.before.peak for it in listed(private)] == [90] * bool(minutes)
