@@ -49,6 +49,8 @@ def sent(folder, **entry):
         ({"url": "https://erp.example/sesame"}, "must be like mailtos://"),
         ({"url": "slack://xoxb-sesame-1234/alarms"}, "must be like mailtos://"),
         ({"url": MAIL.replace("sesame", "sesame/x")}, "percent-encoded"),
+        ({"url": MAIL.replace("sesame", "x@sesame")}, "percent-encoded"),
+        ({"url": None, "secret_file": MAIL}, "must not be the secret itself"),
         ({"url": MAIL.replace("sesame", "12?sesame")}, "its address"),
         ({"url": MAIL.replace("sesame", "12/sesame")}, "percent-encoded"),
         ({"url": MAIL.replace("b@example.com", "sesame")}, "must be like mailtos://"),
