@@ -156,6 +156,21 @@ def run_strict_counter(chain: Chain, order: str, step: float) -> None:
     expect(chain, "COMMITTED", *correcting("pump", "t", hour, SampleChange(*hour[-1], None, True)))
 
 
+def run_unsure_mends(chain: Chain) -> None:
+    """No forbidden step is made, and late readings do not turn a counter back."""
+    step = "require !(has(before.telemetry.s) && before.telemetry.s == 2 && telemetry.s == 0)"
+    rises = "require !has(before.telemetry.t) || telemetry.t >= before.telemetry.t"
+    ruled(step, rises, chain=chain, protocol=3)
+    expect(chain, "COMMITTED", samples(s={0: 1, 1: 3, 2: 2, 3: 2}, t={0: 101, 300: 102}))
+    hour = [(PAST_US + at * MINUTE_US, it) for at, it in enumerate((1, 3, 2, 2))]
+    change = SampleChange(*hour[-1], 0, False)
+    expect(chain, "RULE_VIOLATED", *correcting("pump", "s", hour, change))
+    expect(chain, "COMMITTED", samples(t={200: 5}))
+    last = PAST_US + 300 * MINUTE_US, 102
+    for new, outcome in ((6, "RULE_VIOLATED"), (101, "COMMITTED")):
+        expect(chain, outcome, *correcting("pump", "t", [last], SampleChange(*last, new, False)))
+
+
 def chains() -> Iterator[dict[str, object]]:
     for name, chain, run in (
         ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
@@ -167,6 +182,7 @@ def chains() -> Iterator[dict[str, object]]:
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
         ("open recall", begun(), run_open_recall),
+        ("unsure mends", begun(), run_unsure_mends),
         ("rising ints", begun(), partial(run_strict_counter, order=">", step=1)),
         ("falling doubles", begun(), partial(run_strict_counter, order="<", step=-0.5)),
         *[

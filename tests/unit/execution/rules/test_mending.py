@@ -67,6 +67,47 @@ def test_a_withdrawal_cannot_uncover_a_low_reading_that_was_slipped_in():
     assert chain.outcome(*change(CLOSE | {15: 5}, 20, None)) == "RULE_VIOLATED"
 
 
+@pytest.mark.parametrize("new", [6, None], ids=["corrected", "withdrawn"])
+@pytest.mark.parametrize("first", [0, -60_000], ids=["one month", "two months"])
+def test_low_readings_in_an_hour_of_their_own_do_not_turn_a_counter_back(first, new):
+    chain, late = meter(readings := {first: 101, 300: 102}), {200: 5, 201: 5}
+    assert chain.outcome(samples(kwh=late)) == "COMMITTED"
+    hour = Samples([PAST_US + at * MINUTE_US for at in late], [5, 5])
+    earlier = operations.recount_samples("pump", "kwh", hour)
+    assert chain.outcome(earlier, *change(readings, 300, new)) == "RULE_VIOLATED"
+    assert chain.outcome(*change(readings, 300, 101.5)) == "COMMITTED"
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "!(before.telemetry.kwh == 2 && telemetry.kwh == 0)",
+        "before.telemetry.kwh < 2 || before.telemetry.kwh > 2 || telemetry.kwh > 0",
+        "abs(before.telemetry.kwh - 2) >= 1 || telemetry.kwh > 0",
+        "before.telemetry.kwh % 3 < 2 || telemetry.kwh > 0",
+        "(before.telemetry.kwh - 2) * (before.telemetry.kwh - 2) + telemetry.kwh > 0",
+        "before.telemetry.kwh in [2] ? telemetry.kwh > 0 : true",
+    ],
+)
+def test_a_correction_makes_no_forbidden_step_from_a_value_between_the_extremes(step):
+    readings = {0: -1, 5: 3, 10: 2, 20: 2}
+    chain = meter(readings, f"require !has(before.telemetry.kwh) || ({step})")
+    assert chain.outcome(*change(readings, 20, 0)) == "RULE_VIOLATED"
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        f"{RISES} || before.telemetry.kwh > 99999 || telemetry.kwh == 0",
+        "require has(before.telemetry.kwh) ? !(telemetry.kwh - before.telemetry.kwh < 0) : true",
+        f"{RISES} && abs(telemetry.kwh - before.telemetry.kwh) < 99999",
+    ],
+    ids=["rolls over", "chosen", "near"],
+)
+def test_a_counter_is_mended_under_other_comparisons_too(rule):
+    assert meter(CLOSE, rule).outcome(*change(CLOSE, 20, 102)) == "COMMITTED"
+
+
 @pytest.mark.parametrize("new", [102, None], ids=["corrected", "withdrawn"])
 @pytest.mark.parametrize("unit", [1, -1, 0.001, -0.001])
 def test_a_strict_rule_lets_the_typo_be_mended_and_stays_strict(unit, new):
