@@ -20,9 +20,11 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.alarms import queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
+from twinledger.mirror.episodes.alarm_rows import Kind
 
 
 @exampled_command(
@@ -93,6 +95,10 @@ def list_alarms(
     if page.next:
         click.echo(f"There are more; add --after {page.next}")
     if state == "open":
+        for it in [it for it in alarms if it.kind is Kind.RECALL][:1]:
+            rule = (it.rule or "").partition("@")[0]
+            command = next_command(Step.TRIGGER_RULE, rule=rule, twin=it.twin_id)
+            click.echo(f"To finish the recall of {it.twin_id}: `{command}`")
         step, values = sentences.closing_step(alarms[0])
         command = next_command(step, **values)
         click.echo(f"To close the first row, and earlier alarms of its twin and name: `{command}`")

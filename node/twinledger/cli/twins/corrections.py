@@ -88,7 +88,7 @@ def correct(
     dry_run: bool,
     connection: Connection,
 ) -> None:
-    """Gives the sample of a TIME another VALUE, or withdraws it or a whole period.
+    """Gives the sample of a TIME another VALUE, or withdraws it.
 
     Totals then have the corrected figures, and count the correction. The old value stays on the
     ledger, with who corrected it, when and why. It needs protocol 2 and the right to correct.

@@ -33,7 +33,7 @@ _ALARMS: Final = schema.alarms.c
 _TROUBLES: Final = {
     Kind.FAILURE: "The rule {} failed on this twin.",
     Kind.RECALL: "The rule {} has skipped related twins; its firings say why."
-    " Remove the cause, then finish with `rule trigger`.",
+    " Remove the cause, then have an admin trigger the rule again.",
     Kind.UNSENT: "The condition of the rule {} holds, but the readings are too old for its command."
     " Check the machine, and the clock of its device.",
 }

@@ -124,7 +124,8 @@ def reading_of(source: Source, row: Sequence[Any]) -> Reading:
     time_us, height, version, number, json = row
     value: object
     if source.key.startswith(SERIES_PREFIX):
-        if json is None and type(number) is float and not source.eras:  # most samples
+        is_plain = type(source) is Source and not source.eras  # a trial has its own kind
+        if is_plain and json is None and type(number) is float:  # most samples
             return time_us, source.column, number, height
         value = _TOO_LARGE if json == "" else sample_of(number, json)
     elif number or source.key.startswith(RELATIONSHIP_PREFIX):

@@ -133,7 +133,7 @@ def _errors(path: Path) -> Iterator[None]:
     except LedgerError as error:
         if error.code not in _DAMAGE or not error.detail.startswith(str(path)):
             raise
-        message = f"{path} is damaged. Stop the mirror, and run `twinledger mirror check --repair`."
+        message = f"{path} is damaged. Stop the mirror, check it with --repair, and start it."
         remedy = "The mirror makes that file anew from its lake."
         raise LedgerError(
             Code.DATABASE_DAMAGED, error.detail, message=message, next_step=remedy

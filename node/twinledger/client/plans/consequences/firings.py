@@ -24,7 +24,7 @@ _CONTINUED: Final = "The members' mirrors continue it. An admin or auditor can d
 REFUSED_TWINS: Final = (
     "The refused twins are listed on the twin's page in a mirror's explorer, and by its REST API at"
     " /firings?failed=true. They are not tried again by themselves. Once the cause is removed, an"
-    " admin of the twin's owner or of the rule's member can retry them with `rule trigger`. That"
+    " admin of the twin's owner or of the rule's member can trigger the rule to retry them. That"
     " needs protocol 3; otherwise make the condition false and true again, which acts on all anew"
 )
 

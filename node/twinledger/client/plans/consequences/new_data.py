@@ -25,7 +25,7 @@ _PRIVATE: Final = "The rule {} does not see private values, so for it {} is miss
 _LATE: Final = (
     "The rule {rule} has a duration, and some of these samples are older than the latest of"
     " {series}. The ledger does not know their neighbours, so the rule may act falsely or miss a"
-    " run. Only its alarms follow the readings. To see what the readings say, use `rule try`."
+    " run. Only its alarms follow the readings. A trial of the rule shows what they say."
 )
 
 
