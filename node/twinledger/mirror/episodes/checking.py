@@ -90,7 +90,8 @@ def _is_sound(view: View, track: Track) -> bool:
     inputs = track.inputs = inputs_of_track(view, track)
     if track.until_height:
         inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
-    if inputs.condition.has_clock or signature(inputs) != json.loads(track.sources):
+    known = {**json.loads(track.sources), "past": ""}
+    if inputs.condition.has_clock or signature(inputs) | {"past": ""} != known:
         return True
     return all(_has_its_episodes(view, Layer(view.connection, track, it)) for it in track.layers)
 

@@ -102,8 +102,10 @@ class Keeper:
         if self._has_results(step, roster):
             self._write(partial(self._store, step, roster))
         self._roster, now_us = roster, step.head.time_us
+        roster.note_taken(step.head.height)
+        timed = (it for it in self._timed if not it.is_sealed)
         resting = [it.retry_us for it in roster.busy]
-        self.wake_us = min([self._alarms_us, *resting, *(it.wake_us for it in self._timed)])
+        self.wake_us = min([self._alarms_us, *resting, *(it.wake_us for it in timed)])
         self.problem = self.problem if any(resting) else None
         return goal >= step.head.height and bool(
             roster.urgent
@@ -199,7 +201,11 @@ class Keeper:
         step.closed = arrived.closed
         due: dict[Track, list[Any]] = {it: [] for it in self._timed if it.wake_us <= now_us}
         until_s = time.monotonic() + 3 * STEP_S
-        for track, new in (due | arrived.readings).items():
+        for track, every in (due | arrived.readings).items():
+            last = track.last_height
+            new = [it for it in every if it[3] <= last] if last else every
+            if track.is_sealed or (every and not new):
+                continue
             if time.monotonic() < until_s:
                 step.scanned += scans.go_on(roster, track, new, now_us)
             else:
@@ -262,7 +268,8 @@ class Keeper:
         self._raised = set()
         for track, own in periods.items():
             judged_version = track.judged_version
-            if track in roster and matches.update(table, track, own):
+            track.has_events = track in roster and matches.update(table, track, own)
+            if track.has_events:
                 self._raised.add(track)
             if track.judged_version != judged_version:
                 roster.changed.add(track)

@@ -1,10 +1,11 @@
-"""The changes of a store that no scan makes: for an erasure, a first correction or a recovery."""
+"""The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
 from typing import Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
 
 from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes.alarm_rows import Kind
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
 from twinledger.mirror.episodes.tracks import Track, condition_of
@@ -53,6 +54,18 @@ def copy_layer(track: Track, store: Connection) -> None:
         query = select(*(true() if it.name == "as_recorded" else it for it in table.c))
         query = query.where(table.c.twin_id == track.twin_id, table.c.rule == track.rule)
         store.execute(insert(table).from_select([*table.c], query))
+
+
+def take_over(track: Track, store: Connection) -> None:
+    """Has a past term judge the firings that were taken as mere events while it was not known."""
+    alarms, condition = episode_schema.alarms, track.inputs.condition
+    key = {"twin_id": track.twin_id, "rule": track.rule, "rule_version": track.rule_version}
+    own = update(alarms).filter_by(**key, kind=Kind.EVENT.value)
+    own = own.where(alarms.c.name.in_(condition.names))
+    own = own.where(alarms.c.height.between(track.since_height, track.until_height - 1))
+    own = own.values(kind=(Kind.TOTAL if condition.in_total else Kind.EPISODE).value)
+    own = own.values(peak_path=track.peak_path, unit=track.unit)
+    store.execute(own.values(from_us=alarms.c.time_us, to_us=alarms.c.time_us + 1))
 
 
 def forget_cut(view: View, store: Connection) -> None:

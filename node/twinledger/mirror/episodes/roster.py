@@ -1,11 +1,15 @@
-"""The tracks of one store: which exist, and what each of them reads."""
+"""The tracks of one store: which exist, and what each of them reads.
 
+A rule and a twin have one track. It goes through their terms in order, each to the end of its
+backlog, so a mirror that is new or was down gets the alarms of one that ran all the time.
+"""
+
+import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final
 
 from sqlalchemy import Connection
 
@@ -15,6 +19,7 @@ from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import revisions, terms
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import Inputs, Source, block_time_us, inputs_of
+from twinledger.mirror.episodes.terms import Term
 from twinledger.mirror.episodes.tracks import Track, condition_of, signature
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql.periods import ALWAYS
@@ -22,13 +27,9 @@ from twinledger.mirror.reading.sql.private import changes
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.triggers.state import RuleState
 from twinledger.twins.reading import find_twin
-from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.expressions import RELATED, related_path
-from twinledger.twins.rules.records import split_version_name
 
 TRACKS_MAX = 250_000
-_LAST_TURNS_MAX: Final = 10
 
 
 class Roster:
@@ -39,6 +40,7 @@ class Roster:
         unchecked: The twins whose rules or inputs may have changed, in order.
         urgent: Those among them that have tracks. No block is taken in before they are checked.
         crowded: The twins that lack a track, since there are too many.
+        ending: The tracks for which a later term waits.
         changed: The tracks whose rows are outdated.
         busy: The tracks with a backlog, in the order of their turns.
     """
@@ -49,10 +51,12 @@ class Roster:
         rows = bulk.all_rows(store, "SELECT * FROM episode_tracks")
         for track in map(Track.of_row, rows):
             self.tracks.setdefault(track.twin_id, {})[track.rule] = track
+            track.past = json.loads(track.sources or "{}").get("past", "")
         self.readers = defaultdict[str, dict[str, dict[Source, Track]]](dict)
         self.private: dict[int, dict[Source, Track]] = {}
         self.unchecked: dict[str, None] = {}
         self.urgent, self.crowded, self._count = {*self.tracks}, set[str](), len(rows)
+        self.ending: set[Track] = set()
         self.changed: set[Track] = set()
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], None]] = []
@@ -72,12 +76,12 @@ class Roster:
     @property
     def waiting(self) -> int:
         """The twins and tracks that are not up to date."""
-        return sum(map(len, (self.urgent, self.unchecked, self.crowded, self.busy)))
+        return sum(map(len, (self.urgent, self.unchecked, self.crowded, self.busy, self.ending)))
 
     def start_over(self, view: View, *, is_cut: bool) -> None:
         """Has all scanned again, because blocks were pruned unseen, or cut off by a recovery."""
         for track in self:
-            track.sources = json.dumps(json.loads(track.sources) | {"columns": None})
+            track.sources = json.dumps(json.loads(track.sources or "{}") | {"columns": None})
             if is_cut:
                 track.judged_version = 0
                 track.since_height = min(track.since_height, view.height)
@@ -92,12 +96,13 @@ class Roster:
 
     def outdate(self, track: Track, from_us: int, to_us: int, column: str = "") -> None:
         """Has a period of a track scanned again."""
-        track.outdate(from_us, to_us, column)
-        self.touch(track)
+        if not track.is_sealed:
+            track.outdate(from_us, to_us, column)
+            self.touch(track)
 
     def note_correction(self, track: Track) -> None:
         """Keeps a track's present episodes as the recorded ones, at its first correction."""
-        if not track.is_corrected:
+        if not (track.is_corrected or track.is_sealed):
             track.is_corrected = True
             track.postpone(*(it._replace(as_recorded=True) for it in track.backlog))
             self.writes.append(partial(revisions.copy_layer, track))
@@ -125,6 +130,13 @@ class Roster:
         if is_erasing and self.is_private:
             self.writes.append(partial(revisions.erase_former, view))
 
+    def note_taken(self, height: int) -> None:
+        """Has the twins checked whose next term can begin. The blocks up to a height are in."""
+        for track in self.ending:
+            track.is_sealed = height >= track.last_height
+            if track.is_finished:
+                self.unchecked[track.twin_id] = None
+
     def check(self, view: View, twin_id: str, height: int) -> None:
         """Begins, ends and renews a twin's tracks. The blocks up to a height are taken in."""
         self.urgent.discard(twin_id)
@@ -132,54 +144,96 @@ class Roster:
         self.crowded.discard(twin_id)
         state = view.once(RuleState, partial(RuleState, view.connection))
         twin, own = find_twin(state, TwinId(twin_id)), self.tracks.get(twin_id, {})
-        bound = dict(map(split_version_name, binding_rules(state, twin))) if twin else {}
         for track in [*own.values()]:
             if twin is None or not terms.added_height(view, track.rule, track.rule_version):
                 self._remove(track)  # a recovery has cut it off
-                continue
-            track.until_height = min(track.until_height, view.height)  # likewise
-            if bound.get(track.rule) != track.rule_version and not track.until_height:
-                track.until_height = terms.until_height(view, track, height)
-            self._renew(view, track)
-        for rule, version in bound.items():
-            old = own.get(rule)
-            is_wanted = condition_of(view, rule, version).rule.kind is RuleKind.WHEN
-            if twin and is_wanted and (old is None or old.until_height):
-                since = terms.since_height(view, twin, rule, version)
-                self._begin(view, Track(twin_id, rule, version, since), old, height)
+        every = terms.terms_of(view, twin) if twin else {}
+        for rule in sorted({*every, *own}):
+            of_rule = every.get(rule, [])
+            if rule in own:
+                self._go_on(view, own[rule], of_rule, height)
+            elif of_rule[1:] and terms.is_replaying(view):  # the present need not wait for that
+                self._begin(view, self._first(view, twin_id, rule, of_rule[-1:]), of_rule, height)
+            else:
+                self._begin(view, self._first(view, twin_id, rule, of_rule), of_rule, height)
 
-    def _begin(self, view: View, track: Track, old: Track | None, height: int) -> None:
-        inputs = inputs_of_track(view, track)
-        begun = _private_since(inputs)
-        if self.is_private:
-            track.since_height = max(track.since_height, begun)
-            if not begun:
+    def _go_on(self, view: View, track: Track, every: list[Term], height: int) -> None:
+        """Keeps a track in its term, or moves it on, or back if the past has proved different."""
+        names = track.twin_id, track.rule
+        term, every = _term_of(view, track, every)
+        past = _digest(every, term.since) if term else ""
+        if term is None or (track.past != past and not terms.is_replaying(view)):
+            earlier = [it for it in every if term is None or it.since < term.since]
+            if (first := self._first(view, *names, earlier)) or term is None:
+                self._begin(view, first, every, height, track)
                 return
-        elif begun and (
-            old or begun <= track.since_height or not _has_rows(view, inputs, "series_ids")
-        ):
-            return
-        if old and (
-            height < old.until_height or (old.backlog and old.last_turns < _LAST_TURNS_MAX)
-        ):
-            old.last_turns += height >= old.until_height
-            self.unchecked[track.twin_id] = None  # the old version's alarms come first
-            return
+            track.past = past
+        later = self._enter(view, track, term, every, height)
+        if later and track.is_finished:
+            later.past = _digest(every, later.since_height) if track.past == past else "?"
+            self._begin(view, later, every, height, track)
+
+    def _first(self, view: View, twin_id: str, rule: str, some: Sequence[Term]) -> Track | None:
+        """Returns a new track for the first of some terms that concerns this store."""
+        for version, since, until in some:
+            track = Track(twin_id, rule, version, since, until)
+            inputs = inputs_of_track(view, track)
+            begun = _private_since(inputs)
+            if self.is_private:
+                is_wanted = bool(begun) and not 0 < until <= begun
+            else:
+                is_wanted = not begun or (since < begun and _has_rows(view, inputs, "series_ids"))
+            if is_wanted:
+                return track
+        return None
+
+    def _begin(
+        self,
+        view: View,
+        track: Track | None,
+        every: list[Term],
+        height: int,
+        old: Track | None = None,
+    ) -> None:
         if old:
-            track.judged_version = old.judged_version
-            track.since_height = max(track.since_height, old.until_height)
             self._remove(old)
+        if track is None:
+            return
         if self._count >= TRACKS_MAX:
             self.crowded.add(track.twin_id)
             return
+        if not track.past and not terms.is_replaying(view):
+            track.past = _digest(every, track.since_height)
+        if old and not self.is_private:
+            track.judged_version = old.judged_version
+            self.writes += [partial(revisions.take_over, track)] * bool(track.until_height)
         self._count += 1
         self.tracks.setdefault(track.twin_id, {})[track.rule] = track
-        self._renew(view, track, inputs)
+        term = Term(track.rule_version, track.since_height, track.until_height)
+        self._enter(view, track, term, every, height)
 
-    def _renew(self, view: View, track: Track, inputs: Inputs | None = None) -> None:
-        inputs = inputs or inputs_of_track(view, track)
+    def _enter(
+        self, view: View, track: Track, term: Term, every: list[Term], height: int
+    ) -> Track | None:
+        """Renews a track for a term. Returns the one that is to follow it."""
+        inputs = inputs_of_track(view, track)
+        following = [it for it in every if it.since > term.since]
+        later = self._first(view, track.twin_id, track.rule, following)
+        since = max(term.since, _private_since(inputs) if self.is_private else 0)
+        old_since, old_until, track.is_sealed = track.since_height, track.until_height, False
+        track.since_height, track.until_height = since, term.until
+        track.last_height = later.since_height if later else 0
+        track.is_resumed = any(it.version == term.version for it in following)
+        self._renew(view, track, inputs)
+        if old_since != since or old_until not in (0, track.until_height):
+            self.outdate_all(track, view.visibility.time_us)
+        track.is_sealed = 0 < track.last_height <= height
+        (self.ending.add if later else self.ending.discard)(track)
+        return later
+
+    def _renew(self, view: View, track: Track, inputs: Inputs) -> None:
         if not self.is_private and (begun := _private_since(inputs)):
-            track.until_height = track.until_height or begun
+            track.until_height = min(track.until_height or begun, begun)
             inputs.sources = [replace(it, bound=None, lost=()) for it in inputs.sources]
         if track.until_height:
             inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
@@ -198,7 +252,10 @@ class Roster:
         """Compares a track's inputs with those from which its episodes were made."""
         inputs = track.inputs
         old, new = json.loads(track.sources or "{}"), signature(inputs)
-        if any(old.get(it) != new[it] for it in ("columns", "doubt_us")):
+        new |= {k: it for k, it in (("past", track.past), ("last", track.last_height)) if it}
+        if old.get("last", track.last_height) != track.last_height or any(
+            old.get(it) != new[it] for it in ("columns", "doubt_us")
+        ):
             if _is_corrected(view, inputs):
                 self.note_correction(track)
             self.outdate_all(track, view.visibility.time_us)
@@ -230,6 +287,7 @@ class Roster:
         self._count -= 1
         del self.tracks[track.twin_id][track.rule]
         self.changed.discard(track)
+        self.ending.discard(track)
         self.busy.pop(track, None)
         track.scanners, track.backlog = {}, []
         for table in (*revisions.STRETCHES, episode_schema.tracks):
@@ -242,7 +300,29 @@ def inputs_of_track(view: View, track: Track) -> Inputs:
     """Returns what a track's version reads of its twin, whether or not it has ended."""
     version = track.rule, track.rule_version
     added = terms.added_height(view, *version)
-    return inputs_of(view, condition_of(view, *version), track.twin_id, added)
+    load = partial(inputs_of, view, condition_of(view, *version), track.twin_id, added)
+    return replace(view.once((inputs_of_track, track.twin_id, *version), load))
+
+
+def _term_of(view: View, track: Track, every: list[Term]) -> tuple[Term | None, list[Term]]:
+    """Returns a track's term, if it has one still, and all terms with it.
+
+    Of a gap, a track may know more than the records do.
+    """
+    version, since = track.rule_version, track.since_height
+    for it in every:
+        if it.version == version and it.since <= since and not 0 < it.until <= since:
+            return it, every
+    for gap in (it for it in terms.gaps(view) if since in it):
+        ends = [gap.stop, track.until_height, *(it.since for it in every)]
+        term = Term(version, since, min(view.height, *(it for it in ends if it > since)))
+        return term, sorted([term, *every], key=lambda it: it.since)
+    return None, every
+
+
+def _digest(every: list[Term], before_height: int) -> str:
+    earlier = [it for it in every if it.since < before_height]
+    return hashlib.sha256(json.dumps(earlier).encode()).hexdigest()[:12] if earlier else ""
 
 
 def _private_since(inputs: Inputs) -> int:

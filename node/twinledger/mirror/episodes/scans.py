@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -88,6 +89,17 @@ def work_off(
     view: View, store: Connection, tracks: Sequence[Track], now_us: int, until_s: float
 ) -> Iterator[Scan]:
     """Scans the most recent period in the backlog of some tracks, as far as the time allows."""
+    groups: dict[int, list[Track]] = {}
+    for track in tracks:
+        groups.setdefault(min(track.last_height or view.height, view.height), []).append(track)
+    for height, own in groups.items():
+        for scan in _scanned(replace(view, height=height), store, own, now_us):
+            yield scan
+            if time.monotonic() > until_s:
+                return
+
+
+def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int) -> Iterator[Scan]:
     _find_ends(view, tracks)
     chosen = list[tuple[Track, Stale, Request]]()
     for track in tracks:
@@ -106,8 +118,6 @@ def work_off(
         if to_us == END_US:
             track.scanners[layer] = scanner
         yield Scan(track, layer, request.from_us, to_us, pieces)
-        if time.monotonic() > until_s:
-            return
 
 
 def _find_ends(view: View, tracks: Sequence[Track]) -> None:

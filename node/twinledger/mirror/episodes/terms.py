@@ -1,39 +1,78 @@
-"""From when and until when a rule binds a twin, and whose rules may have changed."""
+"""From when and until when each version of a rule has bound a twin, and whose terms have changed.
 
+The ledger's own `binding_rules` is asked at each height at which a record that it reads has
+changed. The versions of records can have gaps: for good after pruning, or until a replay ends.
+"""
+# ruff: noqa: S608 - only constants become part of a statement
+
+from bisect import bisect_right
+from dataclasses import replace
 from functools import partial
-from typing import Any
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
 
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.database.versions.lookups import covered_ranges
 from twinledger.mirror.episodes.sources import history_of
-from twinledger.mirror.episodes.tracks import Track, condition_of
+from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.binding import followed_key
-from twinledger.twins.rules.records import acceptance_key, rule_key
+from twinledger.twins.rules.binding import binding_rules, followed_key
+from twinledger.twins.rules.definitions import RuleKind, twin_scope
+from twinledger.twins.rules.records import (
+    ACCEPTANCES,
+    Acceptance,
+    binding_key,
+    find_acceptance,
+    split_version_name,
+)
+
+_ACCEPTANCES: Final = "FROM record_versions WHERE key > ? AND key < ?"
+_ACCEPTANCE_KEYS: Final = ACCEPTANCES, ACCEPTANCES + b"\xff"
+_MOVED: Final = """SELECT twin_id FROM followed_rules UNION SELECT twin_id FROM twins t
+    WHERE EXISTS (SELECT 1 FROM changes c WHERE c.twin_id = t.twin_id
+        AND key IN ('model', 'owner') AND c.version > 1)"""
+
+
+class Term(NamedTuple):
+    """A version, the block from which it bound a twin, and the one that ended that, or 0."""
+
+    version: int
+    since: int
+    until: int = 0
 
 
 class Acceptances:
-    """The accepted `when` rules, as they were at the last call."""
+    """All acceptances and their ends, as they were known at the last call."""
 
     def __init__(self) -> None:
         self._summary: list[Any] = []
-        self._known: set[Any] = set()
+        self._known: set[tuple[bytes, int]] = set()
 
     def changes(self, view: View) -> tuple[set[str], list[str]]:
-        """Returns the rules whose terms have changed, and the twins that they may now bind."""
+        """Returns the rules whose terms have changed, and the twins that they may have bound."""
         rows = partial(all_rows, view.connection)
-        summary = rows("""SELECT count(*), max(height), (SELECT sum(withdrawn) FROM twin_rules),
-            (SELECT count(*) FROM removed_members) FROM rule_acceptances""")
+        query = f"""SELECT count(*), max(height), (SELECT sum(withdrawn) FROM twin_rules),
+            (SELECT count(*) FROM removed_members) {_ACCEPTANCES}"""
+        summary = [*rows(query, *_ACCEPTANCE_KEYS)[0], [it.stop for it in gaps(view)]]
         if summary == self._summary:
             return set(), []
-        query = """SELECT rule, member, scope, a.height FROM rule_acceptances a
-            JOIN rule_versions USING (rule, version) WHERE kind = 'when'"""
-        known, twins = {*rows(query)}, []
-        rules = {it[0] for it in known ^ self._known}
-        if not self._summary or summary[0][2:] != self._summary[0][2:]:
+        stored = rows(f"SELECT key, height, value {_ACCEPTANCES}", *_ACCEPTANCE_KEYS)
+        known = {(bytes(key), height): raw for key, height, raw in stored}
+        rules, twins = {_names(key)[0] for key, _ in known.keys() ^ self._known}, []
+        if summary[2:] != self._summary[2:]:
             rules = {it for (it,) in rows("SELECT rule FROM twin_rules")}
-            twins += rows("SELECT twin_id FROM followed_rules")
-        for owner, scope in {it[1:3] for it in known - self._known}:
+            twins += rows(_MOVED)
+        if summary[4:] != self._summary[4:]:
+            self._known = set()
+        whens = {*rows("SELECT rule, version FROM rule_versions WHERE kind = 'when'")}
+        scopes = set()
+        for key, height in known.keys() - self._known:
+            if raw := known[key, height]:
+                (rule, owner), it = _names(key), Acceptance.decode(bytes(raw))
+                scopes.update([(owner, it.scope)] * ((rule, it.version) in whens))
+        for owner, scope in scopes:
             sort, _, subject = scope.partition("/")
             if sort == "twin":
                 twins.append((subject,))
@@ -43,8 +82,42 @@ class Acceptances:
                 )
             else:
                 twins += rows("SELECT twin_id FROM twins WHERE owner = ?", owner)
-        self._summary, self._known = summary, known
+        self._summary, self._known = summary, {*known}
         return rules, [it for (it,) in twins]
+
+
+def _names(key: bytes) -> tuple[str, str]:
+    """Returns the rule and the member in the key of an acceptance."""
+    rule, _, member = key.removeprefix(ACCEPTANCES).decode().rpartition("/")
+    return rule, member
+
+
+def _covered(view: View) -> list[range]:
+    return view.once(covered_ranges, partial(covered_ranges, view.connection))
+
+
+def gaps(view: View) -> list[range]:
+    """Returns the heights at which the mirror does not know the rules."""
+    covered = _covered(view)
+    starts, stops = [0, *(it.stop for it in covered)], [it.start for it in covered]
+    return [it for it in map(range, starts, [*stops, view.newest_height + 1]) if it]
+
+
+def is_replaying(view: View) -> bool:
+    """Returns whether the mirror has the blocks with which it will close a gap."""
+    return any(max(it.start, 1) >= view.history_from for it in gaps(view))
+
+
+def unknown_before(view: View, rule: str | None = None) -> int:
+    """Returns the block before which a `when` may have had terms that are not known; else 0.
+
+    It leaves out the versions that are accepted since the block that added them.
+    """
+    query = """SELECT 1 FROM rule_versions v WHERE kind = 'when' AND height < ? AND ? IN ('', rule)
+        AND coalesce((SELECT max(a.height) FROM rule_acceptances a
+            WHERE a.rule = v.rule AND a.version = v.version), 0) != v.height LIMIT 1"""
+    height = max((it.stop for it in gaps(view)), default=0)
+    return height if height and all_rows(view.connection, query, height, rule or "") else 0
 
 
 def added_height(view: View, rule: str, version: int) -> int:
@@ -56,27 +129,95 @@ def added_height(view: View, rule: str, version: int) -> int:
     return int(rows[0][0]) if rows else 0
 
 
-def since_height(view: View, twin: TwinRecord, rule: str, version: int) -> int:
-    """Returns the block from which a version that binds a twin has done so."""
+class _Past:
+    """The records at a covered height. `next_height` is the first change of one that was read."""
+
+    def __init__(self, view: View, covered: range, height: int) -> None:
+        self._view, self._covered, self._height, self.next_height = view, covered, height, INT_MAX
+
+    def versions(self, key: bytes) -> list[Any]:
+        """Returns the heights and values of a record within the range."""
+        query = """SELECT height, value FROM record_versions
+            WHERE key = ? AND height >= ? AND height < ? ORDER BY height"""
+        of_key = key, self._covered.start, self._covered.stop
+        load = partial(all_rows, self._view.connection, query, *of_key)
+        return self._view.once((_Past, *of_key), load)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key, or None when there is none."""
+        rows = self.versions(key)
+        count = bisect_right(rows, self._height, key=itemgetter(0))
+        if count < len(rows):
+            self.next_height = min(self.next_height, rows[count][0])
+        return bytes(rows[count - 1][1]) if count and rows[count - 1][1] else None
+
+
+def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
+    """Returns the terms of each `when` that has ever bound a twin, in order.
+
+    One that has ended in a gap ends at its start if a replay will tell, and else as late as it can.
+    """
+    terms, bound, gap_start = dict[str, list[Term]](), dict[str, int](), 0
+    models = history_of(view, twin.twin_id, "model")
+    created = 0 if not models or models[0][0] > 1 else models[0][1]
+    for covered in _covered(view):
+        height = max(covered.start, created)
+        while height < covered.stop:
+            versions, next_height = _bound_at(view, twin, covered, height)
+            is_copied, starts = gap_start < height == covered.start, dict[str, int]()
+            for rule, version in versions.items() if is_copied else ():
+                since = _since(view, twin, _Past(view, covered, height), height, rule, version)
+                starts[rule] = max(since, gap_start)
+            is_pending = is_copied and max(gap_start, 1) >= view.history_from
+            for rule, version in [*bound.items()]:
+                if versions.get(rule) != version or (is_pending and starts[rule] > gap_start):
+                    until = gap_start if is_pending else starts.get(rule, height)
+                    terms[rule][-1] = terms[rule][-1]._replace(until=until)
+                    del bound[rule]
+            for rule in versions.keys() - bound.keys():
+                terms.setdefault(rule, []).append(Term(versions[rule], starts.get(rule, height)))
+            bound, height = {**versions}, next_height
+        gap_start = covered.stop
+    return terms
+
+
+def _bound_at(
+    view: View, twin: TwinRecord, covered: range, height: int
+) -> tuple[dict[str, int], int]:
+    """Returns the versions that bound a twin after a block, and the next one that may differ."""
+    fields, next_height = {}, INT_MAX
+    for name in ("owner", "model"):
+        rows = history_of(view, twin.twin_id, name)
+        count = sum(it[1] <= height for it in rows)
+        fields[name] = rows[max(count - 1, 0)][2] if rows else getattr(twin, name)
+        next_height = min([next_height, *(it[1] for it in rows[count:])])
+    past = _Past(view, covered, height)
+
+    def ask() -> tuple[dict[str, int], int]:
+        state: Any = past
+        names = map(split_version_name, binding_rules(state, replace(twin, **fields)))
+        whens = (it for it in names if condition_of(view, *it).rule.kind is RuleKind.WHEN)
+        return dict(whens), past.next_height
+
+    own = followed_key(twin.twin_id), binding_key(fields["owner"], twin_scope(twin.twin_id))
+    is_alike = not any(map(past.versions, own))  # so a fleet has one answer
+    versions, changed = view.once((_bound_at, height, *fields.values()), ask) if is_alike else ask()
+    return versions, min(next_height, changed)
+
+
+def _since(view: View, twin: TwinRecord, state: Any, height: int, rule: str, version: int) -> int:
+    """Returns the block from which a version has bound a twin, by a copied state alone."""
     definition = condition_of(view, rule, version).rule
-    owners, models = (history_of(view, twin.twin_id, it) for it in ("owner", "model"))
-    query = "SELECT member, height FROM rule_acceptances WHERE rule = ? AND version = ?"
-    accepted = dict(all_rows(view.connection, query, rule, version))
+    owners, models = (
+        [it for it in history_of(view, twin.twin_id, name) if it[1] <= height]
+        for name in ("owner", "model")
+    )
     follows = definition.second and definition.second.terms.follows
     starts = [
-        max(it[1], accepted[it[2]]) for it in owners[0 if follows else -1 :] if it[2] in accepted
+        max(owned, it.origin.height)
+        for _, owned, owner, _ in owners[0 if follows else -1 :]
+        if (it := find_acceptance(state, rule, owner)) and it.version == version
     ]
     of_scope = [it for it in models if definition.scope == f"model/{it[2]}"][-1:] or models[:1]
     first = min(starts, default=added_height(view, rule, version))
     return int(max([first, *(it[1] for it in of_scope)]))
-
-
-def until_height(view: View, track: Track, after_height: int) -> int:
-    """Returns the block after a height that ended a track's version; if in doubt, a later one."""
-    owners, models = (history_of(view, track.twin_id, it) for it in ("owner", "model"))
-    keys = [rule_key(track.rule), followed_key(track.twin_id)]
-    keys += {acceptance_key(track.rule, it[2]) for it in owners}
-    query = "SELECT coalesce(max(height), 0) FROM record_versions WHERE key = ?"
-    heights = [all_rows(view.connection, query, key)[0][0] for key in keys]
-    last = max([*heights, *(it[1] for it in owners + models)])
-    return int(last) if last > after_height else view.newest_height

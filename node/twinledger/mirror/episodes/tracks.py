@@ -42,6 +42,11 @@ class Track:
         idle_wake_us: When a scanner that was given up would have woken.
         prefixes: The sum of the first pieces of an episode that goes on, by `as_recorded`.
         retry_us: Until when it rests, because old samples could not be read.
+        past: A digest of the earlier terms that it has gone through. Its row has it in `sources`.
+        last_height: The block with which the next term begins, or 0. It reads no later one.
+        is_sealed: Whether that block is taken in, so that its backlog can only shrink.
+        is_resumed: Whether its version has a later term, whose alarms it must leave alone.
+        has_events: Whether events may wait to be judged.
     """
 
     twin_id: str
@@ -60,8 +65,11 @@ class Track:
     idle_wake_us: int = END_US
     prefixes: dict[bool, Piece] = field(default_factory=dict)
     retry_us: int = 0
-    last_turns: int = 0
-    """How often it has kept another version waiting."""
+    past: str = ""
+    last_height: int = 0
+    is_sealed: bool = False
+    is_resumed: bool = False
+    has_events: bool = True
 
     @classmethod
     def of_row(cls, row: Values) -> Self:
@@ -83,6 +91,18 @@ class Track:
     def layers(self) -> tuple[bool, ...]:
         """The values of `as_recorded` that its episodes have."""
         return (False, True) if self.is_corrected else (False,)
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether it can give way to the next term."""
+        return self.is_sealed and not (self.backlog or self.has_events)
+
+    def leaves_alone(self, alarm: Any) -> bool:
+        """Returns whether an alarm of its version belongs to a later term."""
+        is_later = 0 < self.last_height < alarm.height and (
+            alarm.firings or alarm.last_height > self.last_height
+        )
+        return self.is_resumed and bool(is_later or alarm.from_us >= self.inputs.end_us)
 
     def is_stale(self, from_us: int, to_us: int) -> bool:
         """Returns whether its backlog may change a period."""

@@ -1,0 +1,172 @@
+"""A mirror that was down, is new or is rebuilt ends with the alarms of one that always ran."""
+
+from functools import partial
+
+import pytest
+
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.mirror.episodes import WARM, Watched, at
+from twinledger.client import operations as op
+from twinledger.mirror.alarms import queries
+from twinledger.mirror.database import episode_schema
+from twinledger.mirror.database.versions import storing
+from twinledger.mirror.episodes import matches, scans, terms
+from twinledger.mirror.episodes.checking import check_episodes, forget_episodes
+from twinledger.mirror.episodes.stores import destroy_private
+from twinledger.mirror.episodes.terms import Term
+from twinledger.twins.reading import find_twin
+
+RULE = "utility/rule"
+HOT = WARM.replace("> 8", "> 50")
+
+
+def spell(start):
+    return [(start, 12.0), (start + 12, 12.0), (start + 20, 4.0)]
+
+
+def steps_of(story, box):
+    """Returns what happens once the rule is adopted, and the version and start of each alarm."""
+    first, second, third = (partial(box.send, spell(it)) for it in (40, 80, 120))
+    hot, warm = partial(box.adopt, HOT, 2), partial(box.adopt, WARM, 3)
+    disable = partial(box.run, op.disable_rule(RULE))
+    accept = partial(box.run, op.accept_rule(RULE, 1))
+    withdraw = partial(box.run, op.disable_rule(RULE, everywhere=True))
+    sell = partial(box.run, op.transfer_twin("box", "maker"), by=[UTILITY, MAKER])
+    begin, go_on = (partial(box.send, it) for it in (spell(80)[:1], spell(80)[1:]))
+    return {
+        "versions": ([first, hot, second, warm, third, partial(box.adopt, HOT, 4)], [1, 0, 3]),
+        "a pause": ([first, disable, second, accept, third], [1, 0, 1]),
+        "a withdrawal": ([first, withdraw, second], [1]),
+        "a sale": ([first, sell], [1]),
+        "readings after its end": ([first, begin, hot, go_on], [1, 1]),
+    }[story]
+
+
+def play(box, story, *, is_live):
+    box.adopt()
+    box.send([(35, 4.0)])
+    box.settle()
+    steps, versions = steps_of(story, box)
+    for step in steps:
+        step()
+        if is_live:
+            box.settle()
+    box.restart()
+    return [(it, at(40 * place)) for place, it in enumerate(versions, 1) if it]
+
+
+def summary(box):
+    names = ("rule_version", "start_us", "end_us", "peak", "verdict", "firings", "kind")
+    return [tuple(getattr(it, name) for name in names) for it in box.alarms()]
+
+
+def rebuild(box):
+    def forget(store):
+        for table in episode_schema.TABLES:
+            store.execute(table.delete())
+
+    destroy_private(box.kept.lake.folder.parent)
+    box.writer.store_episodes(forget)
+    box.restart()
+
+
+def copy_state(box, known_height=0):
+    """The mirror has all blocks, but not the records of those after a height."""
+    box.writer.store_episodes(lambda store: storing.cut(store, known_height))
+    box.writer.store_episodes(lambda store: storing.store_state(store, box.height))
+
+
+def replay(box, known_height=0):
+    blocks = box.blocks[known_height + 1 :]
+    box.writer.store_episodes(lambda store: storing.store_replayed(store, blocks))
+
+
+def warnings(box):
+    box.settle()
+    with box.view() as view:
+        return queries.page(view).warnings
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "story",
+    [
+        *("versions", "a pause"),
+        *(
+            pytest.param(it, marks=pytest.mark.full)
+            for it in ("a withdrawal", "a sale", "readings after its end")
+        ),
+    ],
+)
+def test_a_mirror_that_was_down_or_is_rebuilt_has_the_alarms_of_a_live_one(box, story, tmp_path):
+    with Watched(tmp_path / "live.db", tmp_path / "live", is_private=box.is_private) as live:
+        starts = play(live, story, is_live=True)
+        expected = summary(live)
+    assert [it[:2] for it in expected] == starts
+    play(box, story, is_live=False)
+    assert summary(box) == expected
+    rebuild(box)
+    assert summary(box) == expected
+    assert check_episodes(box.database) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("story", ["versions", pytest.param("a pause", marks=pytest.mark.full)])
+def test_a_new_mirror_says_that_it_lacks_earlier_terms_until_it_has_replayed_them(box, story):
+    play(box, story, is_live=True)
+    expected = summary(box)
+    copy_state(box)
+    rebuild(box)
+    assert any("earlier rules" in it for it in warnings(box))
+    replay(box)
+    assert summary(box) == expected
+    assert not warnings(box)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("story", ["versions", "a pause", "a withdrawal"])
+def test_a_mirror_that_has_copied_the_state_after_an_outage_replays_the_terms_between(box, story):
+    starts = play(box, story, is_live=False)
+    (known_height,) = box.rows("SELECT min(height) + 1 FROM rule_versions")[0]
+    copy_state(box, known_height)
+    assert warnings(box)
+    replay(box, known_height)
+    assert [it[:2] for it in summary(box)] == starts
+
+
+@pytest.mark.slow
+def test_going_through_the_terms_again_after_a_repair_changes_no_alarm(public):
+    play(public, "a pause", is_live=True)
+    alarms = public.alarms()
+    public.writer.store_episodes(forget_episodes)
+    public.restart()
+    assert public.alarms() == alarms
+
+
+@pytest.mark.slow
+def test_a_term_is_finished_however_many_steps_and_restarts_it_takes(public, monkeypatch):
+    monkeypatch.setattr(scans, "READINGS_MAX", 1)
+    monkeypatch.setattr(matches, "EVENTS_MAX", 1)
+    public.adopt()
+    for start in range(40, 360, 40):
+        public.send(spell(start))
+    public.adopt(HOT, 2)
+    for minute in range(400, 408):
+        public.send([(minute, 4.0)])
+        public.restart()
+        for _ in range(3):
+            public.keepers.step(public.keepers.both[0], public.kept.now_us())
+        assert public.rows("SELECT 1 FROM episode_head WHERE unchecked > 0")
+    assert [it[:2] for it in summary(public)] == [(1, at(it)) for it in range(40, 360, 40)]
+    assert public.rows("SELECT rule_version FROM episode_tracks") == [(2,)]
+
+
+def test_a_rule_that_follows_a_twin_has_one_term_through_its_sale(public):
+    public.adopt(f"follows the twin {WARM}")
+    since = public.height
+    public.run(op.transfer_twin("box", "maker", rules=[f"{RULE}@1"]), by=[UTILITY, MAKER])
+    public.run(op.disable_rule(RULE))
+    public.run(op.end_rule(RULE, "box"), by=[MAKER])
+    with public.view() as view:
+        every = terms.terms_of(view, find_twin(view.state, "box"))
+    assert every == {RULE: [Term(1, since, public.height)]}
