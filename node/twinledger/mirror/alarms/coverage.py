@@ -18,6 +18,7 @@ from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.episodes.sources import PRUNED, block_time_us
 from twinledger.mirror.episodes.stores import Head, private_store, read_head
+from twinledger.mirror.episodes.terms import unknown_before
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
@@ -119,6 +120,8 @@ def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | Non
     wanted = {name: it for name, it in (("twin_id", twin_id), ("rule", rule)) if it}
     where = " AND ".join([*(f"{it} = ?" for it in wanted), "1 = 1"])
     notes = lateness(view, stores)
+    if height := unknown_before(view, rule):
+        notes.append(f"{NOT_CHECKED}, since the mirror lacks earlier rules, before block {height}.")
     for store in stores:
         query = f"SELECT 1 FROM episode_tracks WHERE {where} AND backlog != '' LIMIT 1"
         if store.head.unchecked and all_rows(store.connection, query, *wanted.values()):

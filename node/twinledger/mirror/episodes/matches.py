@@ -154,7 +154,8 @@ class _Period:
     def _stored(self, from_us: int, to_us: int) -> list[Alarm]:
         condition = f"""twin_id = ? AND name = ? AND rule = ? AND rule_version = ? AND kind = ?
             AND to_us > ? AND from_us < ? AND state != '{AlarmState.MERGED}' ORDER BY to_us"""
-        return self._table.select(condition, *self._key, from_us, to_us)
+        rows = self._table.select(condition, *self._key, from_us, to_us)
+        return [it for it in rows if not self._track.leaves_alone(it)]
 
     def renew(self, new: list[Firing]) -> None:
         """Stores its alarms, with some new firings."""
