@@ -14,7 +14,7 @@ WITHOUT_TRANSACTIONS = """
     node drain, node drill, node init, node restore, node run, node shut-out, node status,
     node check, node setup,
     node token, node transfer-leadership, prediction list,
-    alarm list, prediction score, publish, twin qr, rule check,
+    alarm list, alarm time, alarm episodes, prediction score, publish, twin qr, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
     twin corrections, twin evidence,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,

@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -23,7 +24,8 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
 GUEST = "utility/guest"
-NO_FOLLOWER = cast("Any", SimpleNamespace(identity="utility/admin"))
+NO_LAKE = SimpleNamespace(folder=Path("nowhere/lake"))
+NO_FOLLOWER = cast("Any", SimpleNamespace(identity="utility/admin", lake=NO_LAKE))
 
 
 @pytest.fixture
@@ -57,7 +59,9 @@ def test_an_identity_is_checked_in_the_newest_state_also_for_an_earlier_height(m
 
 def test_a_mirror_that_has_caught_up_is_not_ready_while_its_database_is_down(mirrored: Mirrored):
     def require_ready(database: Database, caught_up: bool) -> None:
-        follower = SimpleNamespace(identity="utility/admin", progress=Progress(caught_up=caught_up))
+        follower = SimpleNamespace(
+            identity="utility/admin", lake=NO_LAKE, progress=Progress(caught_up=caught_up)
+        )
         with closing(Mirror(database, cast("Any", follower))) as mirror:
             asyncio.run(mirror.require_ready())
 

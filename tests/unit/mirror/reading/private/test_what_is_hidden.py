@@ -208,7 +208,9 @@ def test_trials_and_publications_say_that_a_series_is_private(site):
     own, other = (site.ask(try_rule, RULE, since_us=T0, by=it) for it in ("utility/admin", OTHER))
     assert (own.count, other.count, other.complete) == (1, 0, False)
     assert "would NOT act" in " ".join(own.notes)
-    assert "rules cannot see" in site.ask(check, RULE).warnings[-1].message
+    acting = RULE.partition("then")[0] + "then set full = true"
+    warned = ["can only raise" in str(site.ask(check, it).warnings) for it in (RULE, acting)]
+    assert warned == [False, True]
     with refused(Code.BAD_REQUEST):
         site.ask(choose, "Tank", ["level"], [], [])
 
