@@ -119,9 +119,9 @@ def test_events_are_paired_with_their_operations_and_authors():
         list(applied_operations(RECEIPT, [SIGNED, SIGNED], ["acme/gateway"]))
 
 
-def test_firings_have_their_effects_and_only_failed_ones_a_reason():
+def test_firings_have_their_effects_and_the_reasons_that_a_node_gives():
     refusals = [Refusal(0, "ACCESS_DENIED", at, RULE, "why") for at in (1, 2)]
     assert firings(EVENTS, refusals) == [
         Firing(1, "acme/other@1", "pump", True, (), "ACCESS_DENIED", "why"),
-        Firing(2, RULE, "pump", False, EVENTS[3:]),
+        Firing(2, RULE, "pump", False, EVENTS[3:], "ACCESS_DENIED", "why"),
     ]

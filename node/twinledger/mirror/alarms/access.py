@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
+from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.sources import Inputs, inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
@@ -22,7 +22,6 @@ IS_GUARDED: Final = """(rule, rule_version) IN (
     SELECT rule, version FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'
     UNION SELECT rule, version FROM rule_versions WHERE follows IS NULL)"""
 """`is_guarded`, as a condition on a table with `rule` and `rule_version`."""
-OF_READINGS: Final = (str(Kind.EPISODE), str(Kind.TOTAL))
 
 
 def is_guarded(inputs: Inputs) -> bool:
@@ -60,7 +59,7 @@ def reads_event(view: View, row: Alarm) -> bool:
 
 def sees_public(view: View, row: Alarm) -> bool:
     """Returns whether the reader may know of a row of the database."""
-    if view.visibility.whole or row.firings or row.kind not in OF_READINGS:
+    if view.visibility.whole or row.firings or not row.to_us:  # only readings give it a period
         return reads_event(view, row)
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
     return reads_event(view, row) and (not is_guarded(inputs) or reads_figures(view, row))

@@ -14,7 +14,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.alarms import access
 from twinledger.mirror.database.bulk import all_rows
-from twinledger.mirror.episodes.alarm_rows import Alarm
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.episodes.sources import PRUNED, block_time_us
 from twinledger.mirror.episodes.stores import Head, private_store, read_head
@@ -92,11 +92,22 @@ async def wait(mirror: Mirror, identity: str) -> None:
         await asyncio.sleep(POLL_S)
 
 
-def checked_until_us(store: Store, row: Alarm) -> int:
-    """Returns the time up to which a store has every alarm of a row's twin and rule."""
-    query = "SELECT 1 FROM episode_tracks WHERE twin_id = ? AND rule = ? AND backlog != ''"
-    is_behind = store.head.unchecked and all_rows(store.connection, query, row.twin_id, row.rule)
-    return max(row.known_us, row.opened_sequence if is_behind else store.head.time_us)
+def checked_until_us(view: View, stores: list[Store], own: Store, row: Alarm) -> int:
+    """Returns the time for a closing that covers a listed row, and no alarm that is not listed."""
+    heights = row.height, row.peak_height
+    listed_us = max(row.known_us, *(block_time_us(view, it) for it in heights))
+    tracks = "SELECT backlog, until_height FROM episode_tracks WHERE twin_id = ?"
+    pending = f"""SELECT min(known_us) - 1 FROM episode_alarms
+        WHERE state = '{AlarmState.PENDING}' AND twin_id = ? AND name = ?"""
+    limits_us = [max(listed_us, own.head.time_us)]
+    for store in stores:
+        of_twin = all_rows(store.connection, tracks, row.twin_id)
+        if store.head.unchecked and any(map(any, of_twin)):
+            limits_us.append(listed_us)
+        if of_twin and store.head.height < min(own.head.height, view.height):
+            limits_us.append(block_time_us(view, store.head.height + 1) - 1)
+        limits_us += filter(None, all_rows(store.connection, pending, row.twin_id, row.name)[0])
+    return min(limits_us)
 
 
 def lateness(view: View, stores: list[Store]) -> list[str]:

@@ -22,7 +22,6 @@ from sqlalchemy import (
     false,
     func,
     literal,
-    or_,
     select,
     text,
     tuple_,
@@ -31,7 +30,6 @@ from sqlalchemy import (
 from twinledger.mirror.alarms import access
 from twinledger.mirror.alarms.answers import AlarmFilter
 from twinledger.mirror.alarms.coverage import Store
-from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
@@ -45,12 +43,12 @@ from twinledger.twins.access_rules import EVENTS
 _ALARMS: Final = schema.alarms.c
 _COUNTS: Final = schema.alarm_counts.c
 _ROWS: Final = episode_schema.alarms.c
-_IS_UNFIRED: Final = and_(_ROWS.firings == 0, _ROWS.kind.in_(access.OF_READINGS))
+_IS_GUARDED: Final = and_(_ROWS.firings == 0, _ROWS.to_us > 0, text(access.IS_GUARDED))
 _GROUP: Final = ("twin_id", "name", "closed", "rule")
 _ORDER: Final = ("height", "twin_id", "version")
 _BATCHES: Final = (4, 32, 256)
 """The rows of the first fetch, the second, and all later ones."""
-_PRIVATE_COUNTED: Final = 500
+_COUNTED_SINGLY: Final = 500
 
 
 class Key(NamedTuple):
@@ -178,37 +176,37 @@ class PublicRows:
     def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
         """Yields them by an index."""
         del count
-        return _rows(self.view.connection, where, position, self._allowed(where))
+        return self._visible(where, position)
 
     def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
-        """Lets the database skip the others."""
+        """Lets the database skip the others, unless the newest of a group may be hidden."""
+        if self._may_hide():
+            return self._visible(where, position)
         other = alias(episode_schema.alarms, "newer").c
         alike = ("state", "twin_id", "name", *["rule"] * bool(where.rule))
         newer = select(other.height).where(*(other[it] == _ROWS[it] for it in alike))
-        conditions = [~newer.where(other.height > _ROWS.height).exists()]
-        # The newest of a group may be hidden from a restricted reader.
-        conditions = conditions if self.view.visibility.whole or not self._has_guarded() else []
-        return _rows(self.view.connection, where, position, conditions + self._allowed(where))
+        return self._visible(where, position, ~newer.where(other.height > _ROWS.height).exists())
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
-        """Counts rows."""
+        """Lets the database count all but the guarded rows."""
         query = select(_ROWS.height).where(_ROWS.state.in_([*map(str, where.states)]))
-        query = query.where(*_wanted(_ROWS, where), *self._allowed(where))
+        query = query.where(*_wanted(_ROWS, where), *_allowed(self.view, _ROWS, where))
+        guarded = 0
+        if self._may_hide():
+            query = query.where(~_IS_GUARDED)
+            guarded = len([*islice(self._visible(where, None, _IS_GUARDED), _COUNTED_SINGLY)])
         count = self.view.scalar(select(func.count()).select_from(query.limit(most).subquery()))
-        return count, count == most
+        return count + guarded, count == most or guarded == _COUNTED_SINGLY
 
-    def _has_guarded(self) -> bool:
-        query = select(_ROWS.rule).where(_IS_UNFIRED, text(access.IS_GUARDED)).limit(1)
-        return bool(self.view.once(PublicRows, partial(self.view.row, query)))
+    def _may_hide(self) -> bool:
+        look = partial(self.view.row, select(_ROWS.rule).where(_IS_GUARDED).limit(1))
+        return not self.view.visibility.whole and bool(self.view.once(PublicRows, look))
 
-    def _allowed(self, where: AlarmFilter) -> list[Sql]:
-        """Restates `access.sees_public`."""
-        view, conditions = self.view, _allowed(self.view, _ROWS, where)
-        if view.visibility.whole:
-            return conditions
-        key = _ROWS.twin_id, _ROWS.rule, _ROWS.rule_version, _ROWS.height
-        is_guarded = and_(_IS_UNFIRED, text(access.IS_GUARDED))
-        return [*conditions, or_(~is_guarded, disclosure.reads_inputs(view, *key))]
+    def _visible(self, where: AlarmFilter, position: Key | None, *more: Sql) -> Iterator[Entry]:
+        view, may_hide = self.view, self._may_hide()
+        for it in _rows(view.connection, where, position, [*more, *_allowed(view, _ROWS, where)]):
+            if not may_hide or (it.row and access.sees_public(view, it.row)):
+                yield it
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +230,7 @@ class PrivateRows:
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
         """Counts fewer rows than the other tables, because each costs a look at its rights."""
-        most = min(most, _PRIVATE_COUNTED)
+        most = min(most, _COUNTED_SINGLY)
         count = sum(1 for _ in islice(self.heads(where, None), most))
         return count, count == most
 

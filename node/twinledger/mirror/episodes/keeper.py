@@ -238,7 +238,9 @@ class Keeper:
         block_hash = _block_hash(step.view, step.head.height)
         step.head = step.head._replace(block_hash=block_hash, unchecked=roster.waiting)
         has_moved = step.head._replace(time_us=self.head.time_us) != self.head
-        has_moved |= step.head.time_us // DAY_US != self.head.time_us // DAY_US  # for expiry
+        # For expiry. And closings publish a private head's time, so it must not stay an alarm's.
+        beat_us = MINUTE_US if self._is_private else DAY_US
+        has_moved |= step.head.time_us // beat_us > self.head.time_us // beat_us
         is_due = self._alarms_us <= step.head.time_us
         return bool(
             has_moved or is_due or step.scanned or roster.changed or roster.writes or self._raised

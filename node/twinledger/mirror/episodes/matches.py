@@ -10,6 +10,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -92,7 +93,10 @@ def _new_events(table: AlarmTable, track: Track) -> list[Firing]:
         ORDER BY version LIMIT {EVENTS_MAX}"""
     height = min(table.view.height, track.until_height or END_US)
     key = track.twin_id, track.judged_version, track.rule, height
-    return [Firing(*it) for it in bulk.all_rows(table.view.connection, query, *key)]
+    events = (Firing(*it) for it in bulk.all_rows(table.view.connection, query, *key))
+    own = version_name(track.rule, track.rule_version)
+    # The block that ends a version may have events of the next.
+    return [*takewhile(lambda it: it.height != track.until_height or it.author == own, events)]
 
 
 def _united(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY, key_proof, signer
-from tests.support.execution.ruling import MODEL
+from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
@@ -15,6 +15,8 @@ from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
 from twinledger.mirror.episodes.checking import forget_episodes
 from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.twins.access_rules import Permission
+
+pytestmark = pytest.mark.slow
 
 GUEST = "maker/guest"
 RULE = "utility/rule"
@@ -94,7 +96,6 @@ def test_a_corrected_alarm_names_who_corrected_and_both_figures(box):
     assert text.endswith("Before: 15 minutes, peak 99. After: 15 minutes, peak 10.")
 
 
-@pytest.mark.slow
 def test_pages_and_groups_merge_events_with_public_and_private_alarms(private):
     private.adopt()
     private.run(op.create_twin("open", model=MODEL), op.create_twin("other", model="Other"))
@@ -279,6 +280,58 @@ def test_a_missed_alarm_about_a_related_twin_is_only_for_those_who_may_read_that
         assert (page.items, "you may not read" in page.warnings[0]) == ((), True)
     public.run(op.put_rule("secret", op.rule(f"identity:{GUEST}", [Permission.READ])))
     assert ask(public, queries.open_count, identity=GUEST) == (1, False)
+
+
+@pytest.mark.parametrize(
+    "heat", ["related(feeds).telemetry.heat", "1 / (related(feeds).telemetry.heat - 12.0)"]
+)
+def test_no_alarm_dates_a_hidden_reading_of_a_twin_that_was_related(public, heat):
+    public.run(op.create_twin("secret"), op.relate("box", "feeds", "secret"))
+    let_guest_read(public, "")
+    public.adopt(f"when {heat} > 8 for 10m then raise warm")
+    now = wait(public, 60)
+    public.run(op.unrelate("box", "feeds", "secret"))
+    wait(public, 5)
+    public.record(
+        "secret", "heat", [(at(now - 40), 12.0), (at(now - 25), 12.0), (at(now - 20), 4.0)]
+    )
+    assert len(listed(public)) == 1
+    assert ask(public, queries.groups, identity=GUEST).items == ()
+    assert ask(public, queries.open_count, identity=GUEST) == (0, False)
+
+
+def test_a_closing_covers_no_alarm_that_waits_after_a_restart(private):
+    private.adopt()
+    now = wait(private, 60)
+    private.send(spell(now - 50, 12))
+    private.settle()
+    private.send([(wait(private, 1), 30.0)])
+    wait(private, 30)
+    private.kept.catch_up()
+    while private.keepers.step(private.keepers.both[1], *[private.kept.now_us()] * 2):
+        pass
+    private.run(closing_of(*ask(private, queries.page, settles=False).items))
+    wait(private, 2)
+    assert [it.episode.peak for it in listed(private)] == [30]
+
+
+def test_a_closing_does_not_say_when_a_private_silence_began(private):
+    private.adopt("when silent(telemetry.heat) for 10m then raise quiet")
+    private.send([(wait(private, 1), 4.0)])
+    private.settle(11)
+    private.settle(7)
+    assert listed(private)[0].seen_at_us == private.kept.now_us()
+
+
+def test_a_firing_in_the_block_that_accepts_its_version_is_listed_once(public):
+    public.adopt("when telemetry.heat > 80 then raise warm")
+    public.send([(0, 4.0)])
+    public.settle()
+    rule = definition(
+        "edition 2 when telemetry.heat > 8 then raise warm", "rule", f'model "{MODEL}"'
+    )
+    public.run(*adopted(rule, version=2), op.record("box", {"heat": [(at(5), 12.0)]}))
+    assert [it.verdict for it in listed(public)] == ["agreed"]
 
 
 def test_an_upload_of_old_readings_does_not_hide_the_alarm_that_holds(box):
