@@ -100,9 +100,9 @@ def test_a_program_closes_a_missed_alarm_by_its_version_and_only_once(mirror: Mi
 
 def test_an_operator_sees_how_far_alarms_are_checked_and_repairs_them(mirror: MirrorRun):
     user, file = User(), mirror.folder / "private-episodes.sqlite"
-    excursion(mirror, "crate", 0, 11.5)
+    excursion(mirror, "drum", 0, 11.5)
     excursion(mirror, "flask", 0, 13.75, readers=["member:utility"])
-    await_open(mirror, "crate", 11.5)
+    await_open(mirror, "drum", 11.5)
     await_open(mirror, "flask", 13.75)
     assert "checked up to height" in user.type("mirror", "status", *mirror.where)
     assert mirror.metric("mirror_alarms_problem") == 0
@@ -110,9 +110,9 @@ def test_an_operator_sees_how_far_alarms_are_checked_and_repairs_them(mirror: Mi
     mirror.stop()
     file.write_bytes(b"no database" * 100)
     with closing(sqlite3.connect(mirror.folder / "mirror.sqlite", isolation_level=None)) as it:
-        it.execute("UPDATE episodes SET peak = 8.5 WHERE twin_id = 'crate'")
+        it.execute("UPDATE episodes SET peak = 8.5 WHERE twin_id = 'drum'")
     findings = user.attempt("mirror", "check", *mirror.where).stdout
-    assert ("crate utility/cold" in findings, file.name in findings) == (True, True)
+    assert ("drum utility/cold" in findings, file.name in findings) == (True, True)
     assert "with the rules again" in user.type("mirror", "check", "--repair", *mirror.where)
     mirror.start()
     await_open(mirror, "flask", 13.75)

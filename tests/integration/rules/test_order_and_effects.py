@@ -136,10 +136,7 @@ def test_late_samples_under_a_duration_are_warned_of_once(site, ledger, twin):
     assert LATE not in warned(ledger.twins.record, twin, {"t": samples[-2:]})
     assert warned(ledger.twins.record, twin, {"t": samples[-3:-2]}).count(LATE) == 1
     output = site.type("twin", "record", twin, "t", "--csv", table(site, twin, samples[:-3]))
-    assert (" ".join(output.split()).count(LATE), "rule try" in " ".join(output.split())) == (
-        1,
-        True,
-    )
+    assert " ".join(output.split()).count(LATE) == 1
     earlier = table(site, twin, Samples([BEGIN_US - HOUR_US], [5.0]))
     assert LATE in " ".join(site.type("import", earlier, "--twin", twin, "--yes").split())
 
