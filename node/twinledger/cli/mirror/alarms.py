@@ -87,11 +87,11 @@ def list_alarms(
         click.echo(f"There is no such {state} alarm that you may read.")
         return
     alarms = [getattr(it, "newest", it) for it in page.items]
-    shown = [
+    latest = [
         replace(getattr(item, "latest", None) or it, version=it.version)
         for item, it in zip(page.items, alarms, strict=True)
     ]
-    _print_alarms(shown, [it.count for it in page.items] if is_grouped else [], full=full)
+    _print_alarms(latest, [it.count for it in page.items] if is_grouped else [], full=full)
     if page.next:
         click.echo(f"There are more; add --after {page.next}")
     if state == "open":

@@ -67,7 +67,7 @@ class TwinExposure:
 
     @property
     def remarks(self) -> str:
-        """What limits its figures, in words."""
+        """The limits of its figures, in words."""
         remarks = [f"not fully checked, since {reason}" for reason in self.not_checked]
         if self.gap_us:
             remarks.append(f"up to {sentences.minutes(self.gap_us)} of them in gaps of the data")
@@ -319,9 +319,9 @@ def _find_blanks(
                 (it, [Lookup(each, start_us, start_us + step_us + 1, False) for each in series])
                 for start_us in range(first_us, last_us - step_us, step_us)
             ]
-    found = iter(nearest(view, [each for _, own in wanted for each in own], 1))
+    readings = iter(nearest(view, [each for _, own in wanted for each in own], 1))
     for it, own in wanted:
-        it.has_blank |= not any([*islice(found, len(own))])
+        it.has_blank |= not any([*islice(readings, len(own))])
 
 
 def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:

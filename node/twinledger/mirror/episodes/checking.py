@@ -28,7 +28,7 @@ from twinledger.mirror.episodes.tracks import Stale, Track, signature
 from twinledger.mirror.reading.view import View
 
 _FIGURES: Final = slice(13)
-"""What readers see of an `Episode`."""
+"""The fields of an `Episode` that readers see."""
 _MOVED: Final = (*readings.OLD_SAMPLES, Code.DATABASE_READ_ONLY)
 """A series' last value may be in a lake that is down, or that a standby cannot fetch from."""
 

@@ -43,16 +43,16 @@ def arisen(table: AlarmTable, layer: Layer, alarm: Alarm, it: Episode, free_us: 
             wake_us = table.heard_us + min(duration_us, MINUTE_US)
     else:
         reached_us = (lookups.total_reached_us(layer) or 0) if is_total else reached_us
-        shown_height, due_us = _shown(table, track, alarm, it, reached_us)
+        confirmed_height, due_us = _confirmation(table, track, alarm, it, reached_us)
         is_simple = len(condition.paths) == 1 and not is_total
-        height = max(shown_height, it.first_height if is_simple else height)
+        height = max(confirmed_height, it.first_height if is_simple else height)
     if alarm.recorded_held_us is None or alarm.recorded_held_us < duration_us:
         height = max(height, alarm.corrected_height)
     alarm = table.arisen(alarm, min(max(height, since), view.height))
     return alarm._replace(known_us=max(alarm.known_us, due_us), wake_us=wake_us)
 
 
-def _shown(
+def _confirmation(
     table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
@@ -74,14 +74,14 @@ def was_alarm(view: View, track: Track, it: Episode) -> bool:
     height = lookups.corrected_height(view, track, it.start_us, min(reached_us, it.to_us))
     if condition.has_clock or condition.in_total or not height or it.to_us < reached_us:
         return it.lasted and it.confirmed
-    shown = _by_readings(view, track, it, reached_us, as_recorded=True)
-    return shown is not None and shown[0] < height
+    confirmation = _by_readings(view, track, it, reached_us, as_recorded=True)
+    return confirmation is not None and confirmation[0] < height
 
 
 def _by_readings(
     view: View, track: Track, it: Episode, reached_us: int, *, as_recorded: bool
 ) -> tuple[int, int] | None:
-    """Does the work of `_shown`. Returns None if nothing has shown it up to the view's block."""
+    """Does the work of `_confirmation`. Returns None if the view has no confirmation."""
     series = [each for each in track.inputs.sources if is_series(each.key)]
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
@@ -92,9 +92,9 @@ def _by_readings(
     later = [
         max(begun, height) for _, height in readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
     ]
-    shown_us = block_time_us(view, min(later, default=view.height))
+    confirmed_us = block_time_us(view, min(later, default=view.height))
     for last_us, height in sorted(readings(it.start_us, reached_us, -1))[-1:]:
         heard_us = max(last_us, block_time_us(view, max(height, begun)))
-        if (due_us := heard_us + reached_us - last_us + _DELIVERY_US) < shown_us:
+        if (due_us := heard_us + reached_us - last_us + _DELIVERY_US) < confirmed_us:
             return lookups.height_at(view, due_us), due_us  # its value had held until then
-    return (min(later), min(reached_us, shown_us)) if later else None
+    return (min(later), min(reached_us, confirmed_us)) if later else None

@@ -22,7 +22,7 @@ _OF_EPISODES: Final = (State.HELD, State.DROPOUT)
 
 @dataclass(slots=True)
 class Work:
-    """What a trial may still do. A step of an expression is 1."""
+    """The remaining budget of a trial. A step of an expression is 1."""
 
     left: int
     deadline_s: float

@@ -1,4 +1,4 @@
-"""What a rule does at each step of one twin. It is pure.
+"""Decides the outcome of a rule at each step of one twin. It is pure.
 
 The scanner of episodes holds the values and judges the condition. This adds what follows from that
 on the ledger: firings with their dead time, rejections and derived values.

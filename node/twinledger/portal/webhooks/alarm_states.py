@@ -38,7 +38,7 @@ _ROWS: Final = episode_schema.alarms.c
 
 
 class Turn(StrEnum):
-    """What has happened to an alarm. The last four are named as its state."""
+    """A kind of change of an alarm. The last four are named as its state."""
 
     OPENED = "opened"
     RETURNED = "returned"

@@ -42,7 +42,7 @@ _HEADINGS: Final = {
 
 @dataclass(slots=True)
 class _Digest:
-    """What one message is about, and where the webhook stands after it.
+    """The alarms of one message, and the position of the webhook after it.
 
     Attributes:
         raised: The alarms that have opened or returned, by name.

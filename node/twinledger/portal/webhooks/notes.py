@@ -20,7 +20,7 @@ _MARKUP: Final = re.compile(r"\.(?=[^\W\d_]{2}|\d+\.\d)|:(?=//)|@|<|\]|=(?=\?)|\
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """What people get. Make it with `of`."""
+    """A message to people. Make it with `of`."""
 
     subject: str
     sentence: str

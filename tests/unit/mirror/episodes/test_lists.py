@@ -416,3 +416,21 @@ def test_a_mirror_that_was_down_has_a_corrected_alarm_only_if_it_had_been_due(pr
     now = wait(private, 300)
     private.send([(now - 1, 9.0), (now, 4.0)])
     assert [it.correction.before.peak for it in listed(private)] == [90] * bool(minutes)
+
+
+def test_a_closing_covers_no_alarm_of_a_version_that_is_still_to_be_checked(private):
+    private.adopt()
+    private.slot()
+    private.settle()
+    private.send(spell(0, 12))
+    wait(private, 5)
+    private.adopt("when telemetry.heat > 9 for 10m then raise warm", version=2)
+    private.send(spell(100, 20, 40.0))
+    wait(private, 5)
+    private.restart()
+    private.kept.catch_up()
+    while not (alarms := ask(private, queries.page, settles=False).items):
+        for keeper in private.keepers.both:
+            private.keepers.step(keeper, private.kept.now_us())
+    private.run(closing_of(*alarms))
+    assert [it.episode.peak for it in listed(private)] == [40]
