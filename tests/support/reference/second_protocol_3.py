@@ -31,6 +31,7 @@ from tests.support.reference.second_implementation import (
     read_transaction,
     table_of,
 )
+from tests.support.reference.second_mending import Mending
 from tests.support.reference.second_old_data import OldData
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions, fleet_name
 from tests.support.reference.second_rules import Rule
@@ -133,7 +134,7 @@ def pairs_of(rule: Rule) -> set[tuple[str, str]]:
     return pairs_in([*all_paths(rule), *rule.tree.get("second", {}).get("silent", ())])
 
 
-class Records(OldData, Allowances):
+class Records(OldData, Mending, Allowances):
     """The sections on the state, terms and rules."""
 
     def bindings(self, twin_id: str, name: str) -> list[Binding]:
