@@ -221,6 +221,12 @@ class _Evaluation:
         return (not decisive) if failure is None else failure
 
 
+def function_refusing_null(reason: str) -> str | None:
+    """Returns the function that failed on a null argument, if that is a failure's reason."""
+    name, _, types = reason.partition(" cannot take ")
+    return name if type_name(None) in types.split(" and ") else None
+
+
 def _operate(case: int, left: object, right: object) -> object:
     if case <= tree.AT_LEAST:
         ordering = operators.order(left, right)
