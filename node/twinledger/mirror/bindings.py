@@ -134,7 +134,7 @@ def _reads_inputs(view: View, twin_id: str, version: RuleVersion) -> bool:
     rule, number = records.split_version_name(version.id)
     subject = (literal(twin_id), literal(rule), literal(number, BigInteger))
     height = literal(view.height + 1, BigInteger)
-    return bool(view.scalar(select(disclosure.reads_inputs(view, *subject, height))))
+    return bool(view.scalar(select(disclosure.inputs_are_readable(view, *subject, height))))
 
 
 def _pending(

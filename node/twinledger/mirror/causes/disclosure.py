@@ -46,12 +46,14 @@ def is_readable(view: View) -> Sql:
     return and_(
         rights.sees(view, _FIRINGS.twin_id),
         ~hidden_notice.exists(),
-        reads_inputs(view, _FIRINGS.twin_id, _FIRINGS.rule, _FIRINGS.version, _FIRINGS.height),
+        inputs_are_readable(
+            view, _FIRINGS.twin_id, _FIRINGS.rule, _FIRINGS.version, _FIRINGS.height
+        ),
         or_(_FIRINGS.related_id.is_(None), follows),
     )
 
 
-def reads_inputs(view: View, twin_id: Sql, rule: Sql, version: Sql, height: Sql) -> Sql:
+def inputs_are_readable(view: View, twin_id: Sql, rule: Sql, version: Sql, height: Sql) -> Sql:
     """Returns the condition that the reader may read what a rule reads for a twin in a block."""
     is_hidden = case(
         (_INPUTS.relationship.is_(None), ~rights.reads(view, twin_id, _INPUTS.path)),

@@ -16,7 +16,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.causes import matching
 from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
-from twinledger.mirror.causes.matching import Act, Match
+from twinledger.mirror.causes.matching import Match, Recorded
 from twinledger.mirror.causes.scenes import Scene, Values
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium, history
@@ -208,11 +208,11 @@ class _Transaction:
                 if is_lost:
                     results[each.position] = Match(None, _at_end(scene), True)
         own = [each for each in own if each.position not in results]
-        acts = [Act(each.failed, self._stated_us(each)) for each in own]
+        acts = [Recorded(each.failed, self._stated_us(each)) for each in own]
         started = [index for index, each in enumerate(acts) if not each.failed]
         if started and acts[started[-1]].time_us is None:  # the parts state the last firing's time
             stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
-            acts[started[-1]] = Act(False, next(stated, None))
+            acts[started[-1]] = Recorded(False, next(stated, None))
         of_turn = matching.of_when(self._scene(row), second, acts, may_owe=self._may_owe(row))
         return results | dict(zip((each.position for each in own), of_turn, strict=True))
 

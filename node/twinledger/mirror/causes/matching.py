@@ -25,7 +25,7 @@ _FAILURES: Final = (State.FAILED, State.DROPOUT)
 _NOT_KNOWN: Final = (UNKNOWN, UNKNOWN)
 
 
-class Act(NamedTuple):
+class Recorded(NamedTuple):
     """A firing or a failure, with the time of its cause if an effect states that."""
 
     failed: bool
@@ -63,7 +63,9 @@ def became_true(scene: Scene) -> bool | None:
     return None
 
 
-def of_when(scene: Scene, second: Second, acts: Sequence[Act], *, may_owe: bool) -> list[Match]:
+def of_when(
+    scene: Scene, second: Second, acts: Sequence[Recorded], *, may_owe: bool
+) -> list[Match]:
     """Returns what a `when` read at each act. If it `may_owe` a command, one may only send that."""
     possible: list[list[_Point]] = [[] for _ in acts]
     with suppress_codes(Code.RULE_TOO_COSTLY):
@@ -182,17 +184,17 @@ class _Points:
 
 
 def _matches(
-    acts: Sequence[Act], points: Sequence[_Point], budget: Budget
+    acts: Sequence[Recorded], points: Sequence[_Point], budget: Budget
 ) -> Iterator[tuple[int, _Point]]:
     """Yields each act's index with the points that it has in some match of all, in order."""
 
-    def fits(act: Act, position: int) -> bool:
+    def fits(act: Recorded, position: int) -> bool:
         point = points[position]
         if act.time_us is not None and not point.first_us <= act.time_us <= point.last_us:
             return False
         return act.failed or not point.only_fails
 
-    def nearest(ordered: Sequence[Act], positions: Iterator[int]) -> list[int]:
+    def nearest(ordered: Sequence[Recorded], positions: Iterator[int]) -> list[int]:
         return [next(filter(partial(fits, act), positions), -1) for act in ordered]
 
     firsts = nearest(acts, iter(range(len(points))))
@@ -203,7 +205,7 @@ def _matches(
         yield from ((index, points[each]) for each in positions if fits(act, each))
 
 
-def _agreed(act: Act, possible: Sequence[_Point], denied: Values) -> Match:
+def _agreed(act: Recorded, possible: Sequence[_Point], denied: Values) -> Match:
     if not possible:
         return Match(act.time_us)
     times_us = {time_us for each in possible for time_us in (each.first_us, each.last_us)}

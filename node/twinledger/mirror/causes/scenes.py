@@ -6,12 +6,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from sqlalchemy import select
-
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
-from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, State
 from twinledger.mirror.episodes.scanner import Scanner, Unreadable
@@ -23,6 +20,7 @@ from twinledger.mirror.reading.series.past_values import (
     keys_holding,
     times_of_change,
     value_at,
+    version_before,
 )
 from twinledger.mirror.reading.view import View
 from twinledger.twins.change import Detail
@@ -40,7 +38,6 @@ _WORK_MAX: Final = 2_000_000
 """The work of all firings of one query. The ledger allows a transaction a tenth by default."""
 _SOURCE_WORK: Final = 200
 _NOT_KNOWN: Final = Unreadable(State.UNKNOWN, "it is too large, pruned or hidden")
-_UPDATES: Final = schema.updates.c
 
 Values = Mapping[str, tuple[object, object]]
 """The previous and the present value of each path; each may be MISSING or UNKNOWN."""
@@ -93,7 +90,7 @@ class Scene:
             return own[0] - 1 if is_past else own[-1]
         if own := [each.version for each in self.settled if each.twin_id == twin_id]:
             return own[-1]
-        load = partial(_version_before, self._view, twin_id, self._position)
+        load = partial(version_before, self._view, twin_id, *self._position)
         return self._view.once(("version before", twin_id, self._position), load)
 
     def past(self) -> Moment | None:
@@ -272,15 +269,3 @@ def _samples_of(update: pb.TwinUpdate) -> list[Detail]:
     times_us, values = [each.time_us for each in kept], [each.new for each in kept]
     key = SERIES_PREFIX + operation.hour.series
     return [Detail(0, EventKind.SAMPLES_CORRECTED, twin_id, key, times_us, values)]
-
-
-def _version_before(view: View, twin_id: str, position: tuple[int, int]) -> int:
-    """Bisects a twin's updates: a busy one may have had millions since."""
-    low, high = 0, view.scalar(select(schema.twins.c.version).filter_by(twin_id=twin_id)) or 0
-    query = select(_UPDATES.height, _UPDATES.transaction_index).filter_by(twin_id=twin_id)
-    while low < high:
-        middle = (low + high + 1) // 2
-        known = query.where(_UPDATES.version <= middle).order_by(_UPDATES.version.desc())
-        row = view.row(known.limit(1))
-        low, high = (middle, high) if row is None or tuple(row) < position else (low, middle - 1)
-    return low

@@ -5,7 +5,6 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import partial
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -15,6 +14,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading.series.past_values import version_before
 from twinledger.mirror.reading.view import View
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
@@ -154,26 +154,11 @@ class AlarmTable:
 
     def arisen(self, alarm: Alarm, height: int) -> Alarm:
         """Returns an alarm without a firing as one that a block has caused."""
-        time_us, version = block_time_us(self.view, height), self._version(alarm.twin_id, height)
+        time_us = block_time_us(self.view, height)
+        version = version_before(self.view, alarm.twin_id, height + 1) or 1
         return alarm._replace(
             version=version, height=height, block_time_us=time_us, known_us=time_us
         )
-
-    def _version(self, twin_id: str, height: int) -> int:
-        """Bisects a twin's updates: a busy one may have had millions since."""
-        rows = partial(bulk.all_rows, self.view.connection)
-        low, high = (
-            1,
-            rows("SELECT max(version) FROM updates WHERE twin_id = ?", twin_id)[0][0] or 1,
-        )
-        query = "SELECT 1 FROM updates WHERE twin_id = ? AND version = ? AND height > ?"
-        middle = high
-        while low < high:
-            low, high = (
-                (low, middle - 1) if rows(query, twin_id, middle, height) else (middle, high)
-            )
-            middle = (low + high + 1) // 2
-        return low
 
     def save(self, alarms: Iterable[Alarm], stored: Iterable[Alarm]) -> None:
         """Decides which of some alarms are open, and writes those that differ from their rows."""

@@ -9,6 +9,7 @@ from sqlalchemy import Row, func, select
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema, values
+from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import bindings, large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
@@ -85,6 +86,22 @@ def times_of_change(
         elif not key and holder_of(path, before):
             times_us.append(block_time_us)  # a deletion leaves no time of its own
     return times_us
+
+
+def version_before(view: View, twin_id: str, height: int, transaction_index: int = 0) -> int:
+    """Returns a twin's version before a transaction, or 0. It bisects: there may be millions."""
+    newest = """SELECT max(version) FROM updates WHERE twin_id = ?
+        UNION ALL SELECT version FROM twins WHERE twin_id = ?"""
+    query = """SELECT height, transaction_index FROM updates WHERE twin_id = ? AND version <= ?
+        ORDER BY version DESC LIMIT 1"""
+    low, high = 0, max(it[0] or 0 for it in all_rows(view.connection, newest, twin_id, twin_id))
+    middle = high  # most questions are about the present
+    while low < high:
+        rows = all_rows(view.connection, query, twin_id, middle)
+        is_earlier = not rows or tuple(rows[0]) < (height, transaction_index)
+        low, high = (middle, high) if is_earlier else (low, middle - 1)
+        middle = (low + high + 1) // 2
+    return low
 
 
 def value_at(
