@@ -6,21 +6,20 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from twinledger.arguments.forms import Time
-from twinledger.client import operations
+from twinledger.client import missed_alarms, operations
 from twinledger.client.connection.warning import warn
+from twinledger.client.missed_alarms import NO_CLOSING, LastClosing
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading import twin_requests, twin_rules
+from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.twins import Twin, TwinUpdate
+from twinledger.client.records.twins import TwinUpdate
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import moment
-from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.well_formed import read_definition
 
 EXAMINED_MAX = 5_000
 """The updates that are read to count alarms."""
@@ -66,7 +65,7 @@ class _Survey:
         unread: The versions up to this one were not read; None before the first read.
         closed: The version through which the closings that were read reach.
         withheld: The newest version that this identity may not read, or 0.
-        changed: The newest version that was no closing, or 0.
+        last: The newest closing.
         times_us: The time of each alarm, by its version.
     """
 
@@ -76,7 +75,7 @@ class _Survey:
     unread: int | None = None
     closed: int = 0
     withheld: int = 0
-    changed: int = 0
+    last: LastClosing = NO_CLOSING
     times_us: dict[int, int] = field(default_factory=dict)
 
     async def read_back(self, version: int) -> None:
@@ -97,13 +96,13 @@ class _Survey:
                     break
         for update in page:
             closing = update.operation.close_alarm
-            self.changed = max(self.changed, 0 if closing.name else update.version)
             if update.kind is None:
                 self.withheld = max(self.withheld, update.version)
             elif update.operation.raise_event.name == self.name:
                 self.times_us[update.version] = update.origin.effective_time_us
             elif closing.name == self.name:
                 self.closed = max(self.closed, closing.through_version)
+                self.last = max(self.last, LastClosing(update.version, update.origin.block_time_us))
 
     @property
     def is_complete(self) -> bool:
@@ -129,25 +128,19 @@ async def closing(
         await survey.read_back(twin.version)
         is_known = seen_at is None and survey.is_complete and through <= twin.version
         if is_known and not any(each <= through for each in survey.open_versions()):
-            is_needless = not await _may_lack_event(writer, twin, survey, timeout_seconds)
+            # A closing that goes further than the last one may be for the readings in between.
+            last = (
+                survey.last._replace(version=survey.closed)
+                if through > survey.closed
+                else survey.last
+            )
+            is_open = await missed_alarms.may_be_open(writer, twin, name, last, timeout_seconds)
+            is_needless = not is_open
     if is_needless:
         detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")
         raise LedgerError(Code.NO_OPEN_ALARM, detail)
     operation = operations.close_alarm(twin_id, name, through, reason, seen_at=seen_at)
     return operation, survey, twin.version if twin else 0
-
-
-async def _may_lack_event(
-    writer: Writer, twin: Twin, survey: _Survey, timeout_seconds: float | None
-) -> bool:
-    """Returns whether a mirror may have an open alarm of which the history knows nothing."""
-    has_news = survey.changed > survey.closed or not survey.closed or bool(twin.private_series)
-    for rule in await twin_rules.reported(writer.session, twin.id, timeout_seconds):
-        raised = {it.raise_event.name for it in rule.definition.when.actions} | {NOTICE_FAILED}
-        second = read_definition(rule.definition).second
-        if survey.name in raised and (has_news or (second and second.is_restless)):
-            return True
-    return False
 
 
 async def close(

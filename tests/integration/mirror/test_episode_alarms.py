@@ -4,6 +4,7 @@ import json
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import UTC, datetime
 
 import pytest
 import requests
@@ -13,6 +14,7 @@ from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US, MINUTE_US
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
@@ -117,3 +119,37 @@ def test_an_operator_sees_how_far_alarms_are_checked_and_repairs_them(mirror: Mi
     mirror.start()
     await_open(mirror, "flask", 13.75)
     user.type("mirror", "check", *mirror.where)
+
+
+@pytest.mark.parametrize("section", ["telemetry", "reported"])
+def test_there_is_nothing_to_close_until_a_reading_meets_the_condition(mirror: MirrorRun, section):
+    with ledger_of(mirror) as ledger:
+        ledger.twins.create(twin_id := f"tank-{section}", set={"level": 1})
+        text = f'rule {section} for twin "{twin_id}" when {section}.level > 8 then raise full'
+        ledger.rules.add(text, accept=True)
+
+        def write(**values):
+            if section == "reported":
+                ledger.twins.update(twin_id, set=values)
+            else:
+                now = datetime.now(UTC)
+                ledger.twins.record(twin_id, {name: [(now, it)] for name, it in values.items()})
+
+        def is_refused(**options):
+            try:
+                ledger.twins.close_alarm(twin_id, "full", **options)
+            except LedgerError as error:
+                return error.code == "NO_OPEN_ALARM"
+            return False
+
+        write(level=2)
+        assert is_refused()
+        write(level=9)
+        fired = ledger.twins.get(twin_id).version
+        write(level=10)
+        assert not is_refused(through_version=fired)
+        assert is_refused(through_version=fired)
+        write(level=30)
+        assert not is_refused()
+        write(level=3, other=99)
+        assert is_refused()
