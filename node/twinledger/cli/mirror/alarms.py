@@ -99,6 +99,9 @@ def list_alarms(
             rule = (it.rule or "").partition("@")[0]
             command = next_command(Step.TRIGGER_RULE, rule=rule, twin=it.twin_id)
             click.echo(f"To finish the recall of {it.twin_id}: `{command}`")
+        if alarms[0].seen_at_us == 0:
+            click.echo("The first row is still being checked. To close it, list the alarms again.")
+            return
         step, values = sentences.closing_step(alarms[0])
         command = next_command(step, **values)
         click.echo(f"To close the first row, and earlier alarms of its twin and name: `{command}`")

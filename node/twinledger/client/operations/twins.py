@@ -336,14 +336,20 @@ def close_alarm(
     """Closes a twin's alarms of one name, up to the one that has a version (protocol 2).
 
     An alarm without an event stays open if it arose after `seen_at`.
+
+    Raises:
+        LedgerError: MIRROR_NOT_READY if `seen_at` is 0, as a list has it while a twin is checked.
     """
+    if (seen_us := optional_us(seen_at)) == 0:
+        detail = f"it was still checking the readings of {twin_id}, so list the alarms again"
+        raise LedgerError(Code.MIRROR_NOT_READY, detail)
     return Operation(
         close_alarm=operation_pb2.CloseAlarm(
             twin_id=twin_id,
             name=name,
             through_version=through_version,
             reason=reason,
-            observed_at_us=optional_us(seen_at),
+            observed_at_us=seen_us,
         )
     )
 

@@ -109,13 +109,9 @@ def is_replaying(view: View) -> bool:
 
 
 def unknown_before(view: View, rule: str | None = None) -> int:
-    """Returns the block before which a `when` may have had terms that are not known; else 0.
-
-    It leaves out the versions that are accepted since the block that added them.
-    """
-    query = """SELECT 1 FROM rule_versions v WHERE kind = 'when' AND height < ? AND ? IN ('', rule)
-        AND coalesce((SELECT max(a.height) FROM rule_acceptances a
-            WHERE a.rule = v.rule AND a.version = v.version), 0) != v.height LIMIT 1"""
+    """Returns the block before which a `when` may have had terms that are not known; else 0."""
+    query = """SELECT 1 FROM rule_versions
+        WHERE kind = 'when' AND height < ? AND ? IN ('', rule) LIMIT 1"""
     height = max((it.stop for it in gaps(view)), default=0)
     return height if height and all_rows(view.connection, query, height, rule or "") else 0
 

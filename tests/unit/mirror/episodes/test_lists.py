@@ -7,6 +7,7 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries, sentences
@@ -300,7 +301,7 @@ def test_no_alarm_dates_a_hidden_reading_of_a_twin_that_was_related(public, heat
     assert ask(public, queries.open_count, identity=GUEST) == (0, False)
 
 
-def test_a_closing_covers_no_alarm_that_waits_after_a_restart(private):
+def test_no_closing_covers_or_dates_a_private_alarm_that_waits_after_a_restart(private):
     private.adopt()
     now = wait(private, 60)
     private.send(spell(now - 50, 12))
@@ -310,9 +311,10 @@ def test_a_closing_covers_no_alarm_that_waits_after_a_restart(private):
     private.kept.catch_up()
     while private.keepers.step(private.keepers.both[1], *[private.kept.now_us()] * 2):
         pass
-    private.run(closing_of(*ask(private, queries.page, settles=False).items))
+    with pytest.raises(LedgerError, match="still checking"):
+        closing_of(*ask(private, queries.page, settles=False).items)
     wait(private, 2)
-    assert [it.episode.peak for it in listed(private)] == [30]
+    assert [it.seen_at_us for it in listed(private)] == [private.kept.now_us()] * 2
 
 
 def test_a_closing_does_not_say_when_a_private_silence_began(private):
@@ -418,7 +420,7 @@ def test_a_mirror_that_was_down_has_a_corrected_alarm_only_if_it_had_been_due(pr
     assert [it.correction.before.peak for it in listed(private)] == [90] * bool(minutes)
 
 
-def test_a_closing_covers_no_alarm_of_a_version_that_is_still_to_be_checked(private):
+def test_a_private_alarm_is_not_closed_while_a_later_version_is_still_to_be_checked(private):
     private.adopt()
     private.slot()
     private.settle()
@@ -432,5 +434,7 @@ def test_a_closing_covers_no_alarm_of_a_version_that_is_still_to_be_checked(priv
     while not (alarms := ask(private, queries.page, settles=False).items):
         for keeper in private.keepers.both:
             private.keepers.step(keeper, private.kept.now_us())
-    private.run(closing_of(*alarms))
-    assert [it.episode.peak for it in listed(private)] == [40]
+    with pytest.raises(LedgerError, match="still checking"):
+        closing_of(*alarms)
+    private.run(closing_of(listed(private)[0]))
+    assert listed(private) == ()

@@ -249,6 +249,9 @@ def _how_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
         if not listed.can_close:
             elements.note("Alarms can be closed once the members have voted for protocol 2.")
             return
+        if alarm.seen_at_us == 0:
+            elements.note("It can be closed once the mirror has checked this twin's readings.")
+            return
         elements.note(advice.why_no_buttons(visit))
         step, values = alarm_sentences.closing_step(alarm)
         Tag("pre", text=step.command(**values), tabindex=0)
