@@ -261,7 +261,7 @@ class Keeper:
             write(store)
         roster.writes.clear()
         if is_first and not self._is_private:
-            step.failures = troubles.failures_so_far(step.view)
+            step.failures = troubles.failures_in(step.view, 0)
         troubles.note_failures(table, step.failures)
         periods = defaultdict[Track, list[tuple[int, int]]](list, {it: [] for it in self._raised})
         doubtful = {it.track for it in step.scanned if not it.is_plain}

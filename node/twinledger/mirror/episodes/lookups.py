@@ -81,13 +81,14 @@ def corrected_height(view: View, track: Track, from_us: int, to_us: int) -> int:
     query = """SELECT coalesce(max(height), 0) FROM corrections
         WHERE twin_id = ? AND series = ? AND time_us BETWEEN ? AND ? AND height <= ?"""
     series = [it for it in track.inputs.sources if track.is_corrected and is_series(it.key)]
+    last = min(track.last_height or view.height, view.height)  # a later term has the later ones
     for source in series:
         first_us = from_us
         if len(condition.paths) > 1 or condition.reads_before or condition.rule.second is None:
             (earlier,) = nearest(view, [Lookup(source, 0, from_us, True)], -1)
             first_us = earlier[-1][0] if earlier else from_us
         key = source.twin_id, source.key.removeprefix(SERIES_PREFIX)
-        heights += all_rows(view.connection, query, *key, first_us, to_us, view.height)[0]
+        heights += all_rows(view.connection, query, *key, first_us, to_us, last)[0]
         if source.bound and source.bound.readable:
             changes = fleet.changes(view, [source.bound]).get(source.bound.number, [])
             ends = (bisect_left(changes, it, key=itemgetter(0)) for it in (first_us, to_us + 1))
@@ -95,7 +96,7 @@ def corrected_height(view: View, track: Track, from_us: int, to_us: int) -> int:
                 view.lake.origin(it.slot, it.time_us, it.segment).height
                 for it in changes[slice(*ends)]
             ]
-    return max(heights)
+    return max(it for it in heights if it <= last)
 
 
 def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:

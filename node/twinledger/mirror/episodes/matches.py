@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
+from twinledger.mirror.episodes.dead_times import DeadTimes
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, State
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
@@ -180,12 +181,12 @@ class _Period:
                 near[0].rows.append(row)
             elif row.state != AlarmState.PENDING:
                 result.append((self._without_episode(row, None), []))
-        free_us = self._end_of_dead_time_us()
+        dead_times = self._earlier_dead_times()
         for match in matches:
             match.rows.sort(key=lambda it: (it.state == AlarmState.PENDING, it.from_us))
-            if alarm := self._alarm(match, free_us):
+            if alarm := self._alarm(match, dead_times.end_us(match.anchor)):
                 result.append((alarm, match.firings))
-                free_us = alarm.time_us + self._condition.rule.dead_time_us
+                dead_times.begin(alarm, match.anchor)
             merged = (it for it in match.rows[1:] if it.state != AlarmState.PENDING)
             result += [(it._replace(state=AlarmState.MERGED, firings=0), []) for it in merged]
         gone = {it.alarm_id for it in self._rows} - {it.alarm_id for it, _ in result}
@@ -227,11 +228,13 @@ class _Period:
                 return match
         return begun[-1] if begun else next(iter(ahead), None)
 
-    def _end_of_dead_time_us(self) -> int:
+    def _earlier_dead_times(self) -> DeadTimes:
         dead_us = self._condition.rule.dead_time_us
-        earlier = self._stored(self._from_us - dead_us, self._from_us) if dead_us else []
-        founded = (it for it in earlier if it.verdict != Verdict.UNFOUNDED)
-        return max((it.time_us + dead_us for it in founded), default=0)
+        dead_times = DeadTimes(dead_us)
+        for row in self._stored(self._from_us - dead_us, self._from_us) if dead_us else ():
+            own = self._layer.episodes(row.from_us, row.to_us)
+            dead_times.begin(row, next((it for it in own if it.state == State.HELD), None))
+        return dead_times
 
     def _new(self, *cause: object) -> Alarm:
         alarm_id = self._table.id_of(*self._key, *cause)

@@ -274,7 +274,9 @@ class Roster:
 
     def outdate_all(self, track: Track, now_us: int) -> None:
         """Has all of a track scanned, in periods of which the most recent comes first."""
-        ends = [END_US, now_us - HOUR_US, now_us - 2 * DAY_US, 0]
+        # Each dead time depends on the one before it, so only the last hour goes ahead of those.
+        recent = [] if track.inputs.condition.rule.dead_time_us else [now_us - 2 * DAY_US]
+        ends = [END_US, now_us - HOUR_US, *recent, 0]
         for from_us, to_us in zip(ends[1:], ends, strict=False):
             self.outdate(track, from_us, to_us)
 

@@ -18,7 +18,9 @@ from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import old_data, progress
 from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.definitions import ActionKind, RuleKind
+from twinledger.twins.rules.definitions import Action, ActionKind, RuleKind
+from twinledger.twins.rules.evaluating import function_refusing_null
+from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.records import version_name
 
 _FLUSH_US: Final = 5 * MINUTE_US
@@ -32,14 +34,6 @@ def failures_in(view: View, after_height: int) -> list[Any]:
         WHERE height > ? AND height <= ? AND (failed OR related_id IS NOT NULL)
         GROUP BY 1, 2, 3, 4, 5, 6 ORDER BY 7"""
     return all_rows(view.connection, query, after_height, view.height)
-
-
-def failures_so_far(view: View) -> list[Any]:
-    """Returns the same for all blocks, as far as the versions are still accepted or followed."""
-    query = """SELECT rule, version FROM rule_acceptances
-        UNION SELECT rule, version FROM followed_rules"""
-    versions = {*all_rows(view.connection, query)}
-    return [it for it in failures_in(view, 0) if it[1:3] in versions]
 
 
 def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
@@ -59,10 +53,18 @@ def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
 
 def _is_judged(condition: Condition, detail: str | None) -> bool:
     """Returns whether a failure is about a dropout or a duration, which the episodes settle."""
-    text = detail or ""
-    is_dropout = condition.has_samples and "cannot take" in text and "null" in text
-    is_alarming = condition.rule.kind is RuleKind.WHEN and bool(condition.names)
-    return is_alarming and (is_dropout or text.endswith(UNKNOWN_DURATION))
+    if condition.rule.kind is not RuleKind.WHEN or not condition.names or not detail:
+        return False
+    # A receipt does not say which expression has failed. If an action can have, that is trouble.
+    values = (it for action in condition.rule.actions for it in _expressions(action))
+    functions = {name for it in values for name in it.to_canonical()[::2]}
+    function = function_refusing_null(detail)
+    is_dropout = condition.has_samples and function is not None and function not in functions
+    return is_dropout or detail.endswith(UNKNOWN_DURATION)
+
+
+def _expressions(action: Action) -> list[Node]:
+    return [*filter(None, [action.value]), *(it for _, it in action.assignments)]
 
 
 def is_settled(view: View, track: Track, author: str, height: int) -> bool:

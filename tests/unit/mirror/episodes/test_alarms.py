@@ -184,3 +184,12 @@ def test_a_private_peak_is_in_no_table_of_the_database_and_is_erased(private, is
     assert private.alarms() == []
     assert struct.pack(">d", 12.3456789) not in file.read_bytes()
     assert b"12.3456789" not in file.read_bytes()
+
+
+@pytest.mark.parametrize(("other", "names"), [(None, {"warm", "rule-failed"}), (1.0, {"warm"})])
+def test_an_action_that_fails_on_a_null_is_trouble_and_a_dropout_is_none(public, other, names):
+    public.adopt(f"{AT_ONCE} set level = telemetry.other + 1")
+    public.send([(0, other)], "other")
+    public.send([(1, 4.0), (2, None), (3, 4.0)])
+    public.send(spell(4, 2))
+    assert {it.name for it in public.alarms()} == names

@@ -170,3 +170,49 @@ def test_a_rule_that_follows_a_twin_has_one_term_through_its_sale(public):
     with public.view() as view:
         every = terms.terms_of(view, find_twin(view.state, "box"))
     assert every == {RULE: [Term(1, since, public.height)]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_late", [False, True], ids=["in order", "the earlier half late"])
+def test_a_rebuilt_mirror_picks_the_same_alarms_within_dead_times(private, is_late):
+    private.adopt("when telemetry.heat > 8 for 10m at most once in 5h then raise warm")
+    starts = [*range(13 * 60, 37 * 60, 120)]  # two days ago lies between the last of them
+    for start in [*starts[6:], *starts[:6]] if is_late else starts:
+        private.send(spell(start))
+        private.settle()
+    expected = summary(private)
+    assert [it[1] for it in expected] == [*map(at, starts[::3])]
+    rebuild(private)
+    assert summary(private) == expected
+
+
+@pytest.mark.slow
+def test_a_late_episode_holds_back_no_alarm_that_a_mirror_could_have_listed(private):
+    private.adopt("when telemetry.heat > 8 for 10m at most once in 5h then raise warm")
+    for start in (100, 40, 160):
+        private.send(spell(start))
+    assert [it[1] for it in summary(private)] == [at(40), at(100)]
+
+
+def test_a_rebuilt_mirror_has_the_failures_of_a_replaced_version(public):
+    public.adopt("when telemetry.heat > 8 then set desired.open = false on feeds")
+    public.send(spell(40))
+    public.adopt(HOT, 2)
+    rebuild(public)
+    assert [(it.name, it.rule_version) for it in public.alarms()] == [("rule-failed", 1)]
+
+
+@pytest.mark.slow
+def test_a_correction_after_a_version_s_end_does_not_change_its_verdicts(public):
+    public.adopt()
+    public.send([(it, 4.0) for it in range(60) if it not in (10, 40)])
+    public.send([(10, 9.0), (40, 9.0)])
+    public.adopt(HOT, 2)
+    public.change(15, 4.0, 5.0)
+    assert (public.alarms(), len(public.alarms("unfounded"))) == ([], 1)
+
+
+def test_a_mirror_without_earlier_records_warns_even_of_a_rule_that_never_changed(public):
+    play(public, "a sale", is_live=False)
+    copy_state(public)
+    assert any("earlier rules" in it for it in warnings(public))
