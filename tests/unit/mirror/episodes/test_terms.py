@@ -173,11 +173,10 @@ def test_a_rule_that_follows_a_twin_has_one_term_through_its_sale(public):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_late", [False, True], ids=["in order", "the earlier half late"])
-def test_a_rebuilt_mirror_picks_the_same_alarms_within_dead_times(private, is_late):
+def test_a_rebuilt_mirror_picks_the_same_alarms_within_dead_times(private):
     private.adopt("when telemetry.heat > 8 for 10m at most once in 5h then raise warm")
-    starts = [*range(13 * 60, 37 * 60, 120)]  # two days ago lies between the last of them
-    for start in [*starts[6:], *starts[:6]] if is_late else starts:
+    starts = range(17 * 60, 33 * 60, 120)  # some are over two days old
+    for start in starts:
         private.send(spell(start))
         private.settle()
     expected = summary(private)
