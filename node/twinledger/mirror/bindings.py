@@ -159,12 +159,14 @@ def _written_us(view: View, twin_id: str, path: str) -> int:
     minds_age = load_protocol(view.state).at(view.height + 1) >= old_data.SINCE_PROTOCOL
     for key in leaf_keys(path):
         section, _, name = key.partition("/")
-        query = select(schema.properties.c.block_time_us).filter_by(section=section, path=name)
+        own = schema.properties.c
+        query = select(own.block_time_us, own.observed_at_us).filter_by(section=section, path=name)
         if section == "telemetry":
             series = schema.series.c
             query = select(series.block_time_us, series.latest_us).filter_by(name=name)
         if (row := view.row(query.filter_by(twin_id=twin_id))) is not None:
-            return old_data.alive_us(row[-1], row[0]) if minds_age else int(row[0])
+            has_own_time = minds_age and row[1] is not None
+            return old_data.alive_us(row[1], row[0]) if has_own_time else int(row[0])
     return 0
 
 

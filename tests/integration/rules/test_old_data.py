@@ -43,7 +43,8 @@ def last_year(site, *values):
         (f"{HOT} for 10m {STOP}", (60, 95), False),
         (f"{HOT} {CUT_OUT}", (60, 95, 60), False),
         (f"{HOT} {CUT_OUT}", (60, 95), True),
-        (f"edition 1 {HOT} {STOP}", (60, 95), True),
+        (f"edition 1 {HOT} {STOP}", (60, 95), False),
+        (f"edition 1 {HOT} {CUT_OUT}", (60, 95), True),
     ],
 )
 def test_only_old_samples_that_would_still_command_are_stopped(site, rule, values, is_stopped):
@@ -56,6 +57,23 @@ def test_only_old_samples_that_would_still_command_are_stopped(site, rule, value
     assert code == (Code.OLD_SAMPLES_WOULD_COMMAND if is_stopped else None)
     twin = ledger.twins.get(name)
     assert (len(twin.commands), twin.desired["running"]) == (0, True)
+
+
+@pytest.mark.parametrize("within", ["30m", "2h"])
+def test_old_samples_of_a_related_twin_are_stopped_only_if_a_trigger_would_command(site, within):
+    rule = f"when related(feeds).telemetry.heat > 90 then send stop within {within}"
+    ledger, name = ruled(site, rule)
+    ledger.twins.create(tank := f"{name}-tank")
+    ledger.twins.relate(name, "feeds", tank)
+    old = [(site.now - timedelta(hours=1), 95)]
+    if within == "2h":
+        with pytest.raises(LedgerError, match="sends stop"):
+            ledger.twins.record(tank, {"heat": old})
+        return
+    for samples, commands in ((old, 0), ([(site.now, 95)], 1)):
+        ledger.twins.record(tank, {"heat": samples})
+        ledger.rules.trigger(name, name)
+        assert len(ledger.twins.get(name).commands) == commands
 
 
 def test_an_import_says_beforehand_and_afterwards_what_is_left_out(site, tmp_path):

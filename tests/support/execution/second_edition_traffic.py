@@ -67,6 +67,15 @@ BODIES_OF_3: Final = {
     "warm": "derive warm = telemetry.t > 1 || telemetry.u > 2",
     "vouched": "when warm && !(x > 2 && telemetry.u > 0) then send stop within 2s",
     **{name: BODIES[name] for name in ("quiet", "stop", "rising", "idle")},
+    "flag": "derive y = telemetry.t > 1 || x > 2 ? 1 : 0",
+    "upstream": "when related(feeds).telemetry.t > 1 && x < 3 then send stop within 2s",
+    "flagged": "when related(feeds).y > 0 || y > 0 for 1s then send stop within 3s",
+    "first": "edition 1 when y > 0 || telemetry.u > 1 then send stop within 2s set desired.x = 1",
+    "latch": "when telemetry.t > 1 then set x = 3",
+    "wanted": "derive desired.y = x",
+    "latched": "when x > 1 && int(now) % 7 > 1 then send stop within 2s set desired.x = 1",
+    "seldom": "edition 1 when x > 1 at most once in 6s then send stop within 2s set desired.x = 2",
+    "feeding": BODIES["feeding"],
 }
 """Those about which protocol 3 differs."""
 LABEL: Final = "Unit"

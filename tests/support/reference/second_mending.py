@@ -14,7 +14,7 @@ from tests.support.reference.second_implementation import (
     matches,
     need,
 )
-from tests.support.reference.second_old_data import arguments_of
+from tests.support.reference.second_witnesses import arguments_of
 from tests.support.reference.second_rules import MISSING, Rule
 from tests.support.reference.second_turns import (
     Moment,

@@ -1,30 +1,22 @@
 """The sections "Old data" and "Skipped twins" of protocol-3.md, once more."""
 
-from typing import Any, Final
+from typing import Any
 
-from tests.support.reference.second_definitions import paths_of
 from tests.support.reference.second_edition import TARGETS_AT_ONCE, SecondEdition
-from tests.support.reference.second_implementation import (
-    Map,
-    State,
-    decode,
-    encode,
-    get,
-)
-from tests.support.reference.second_rules import Plan, Rule, salted
+from tests.support.reference.second_implementation import Map, State, decode, get
+from tests.support.reference.second_rules import FAILED, MISSING, Plan, Reading, Rule, salted
 from tests.support.reference.second_turns import (
     ACTED,
     NO_DEBT,
+    SINCE,
     UNTIL,
     Deciding,
     Firing,
+    Memory,
     Moment,
-    View,
-    own_paths,
     waits,
 )
-
-TEN_MINUTES_US: Final = 600_000_000
+from tests.support.reference.second_witnesses import TEN_MINUTES_US, Witness, seek, times_of
 
 
 def desired_in(action: Map) -> list[bool]:
@@ -33,134 +25,29 @@ def desired_in(action: Map) -> list[bool]:
     return [path.startswith("desired/") for path in paths]
 
 
-def arguments_of(flat: list[Any]) -> list[list[Any]]:
-    """The flat form of each argument of a call."""
-    arguments, wanted = list[list[Any]](), 0
-    for name, content in zip(flat[2::2], flat[3::2], strict=True):
-        if not wanted:
-            arguments.append([])
-            wanted = 1
-        arguments[-1] += name, content
-        wanted += (0 if name in ("literal", "read", "variable") else content) - 1
-    return arguments
+class ByAge:
+    """What a rule of either edition leaves out. An age is [age, superseded, the debt it pays]."""
 
-
-class DecidingByAge(Deciding):
-    """Stage 2 for a `when` that commands. An age is [age, superseded, the debt that it pays]."""
-
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        actions = self.rule.tree["actions"]
+    def __init__(self, rule: Rule, now: int) -> None:
+        self.rule, self.now, actions = rule, now, rule.tree["actions"]
         self.timeouts = [each["timeout_us"] for each in actions if each["kind"] == "send"]
         self.has_desired = any(any(desired_in(each)) for each in actions)
-        is_silent = bool(self.rule.tree["second"]["silent"])
+        is_silent = bool(rule.tree.get("second", {}).get("silent"))
         self.commands = not is_silent and bool(self.timeouts or self.has_desired)
-        self.ages: list[list[Any]] = []
-        self.last: list[Any] = []
-        self.is_true, self.is_settling = False, False
 
-    def take(self, truth: bool, time: int, moment: Moment) -> None:
-        self.is_true = truth
-        super().take(truth, time, moment)
-
-    def settle(self, moment: Moment) -> None:
-        if self.silent and not moment.old and self.run and self.run[ACTED]:
-            self.ledger.pay(15 * len(self.silent))
-            written = self.ledger.last_written(self.rule, self.states[0], self.silent)
-            if self.run[ACTED] <= written:
-                is_old = max(self.run[UNTIL], written + self.duration) <= self.now
-                self.run[ACTED] = self.now if is_old else 0
-            return
-        self.is_settling = True
-        super().settle(moment)
-        self.is_settling = False
-
-    def debt_after(self, age: int, *, is_superseded: bool) -> list[Any]:
+    def owed(self, age: int, is_superseded: bool, debt: Any = None) -> list[Any]:
+        if debt:
+            age, is_superseded = min(age, debt[0]), is_superseded and debt[1]
         return [age * any(it <= age for it in self.timeouts), is_superseded and self.has_desired]
 
-    def fire(self, time: int, moment: Moment, item: int) -> None:
-        count = len(self.outcomes)
-        super().fire(time, moment, item)
-        if len(self.outcomes) == count or not self.commands:
-            return
-        age = max(0, (self.run[UNTIL] if self.is_settling else self.now) - time)
-        self.ages.append([age, item == 1 or age > TEN_MINUTES_US, None])
-        if item == 0:
-            self.last = self.ages[-1]
-        elif age < self.rule.tree["dead_time_us"]:
-            old, new = self.memory.load()["debt"], self.debt_after(age, is_superseded=True)
-            self.memory.items["debt"] = [max(old[0], new[0]), new[1]]
-
-    def can_pay(self, debt: list[Any], age: int) -> bool:
-        return (debt[1] and self.has_desired) or any(age < it <= debt[0] for it in self.timeouts)
-
-    def search(self, flat: list[Any], truth: bool | None, *, joint: bool) -> None:
-        """Finds the witnesses of a part."""
-        self.ledger.pay(1 + len(paths_of(flat)))
-        if truth is not None and flat[0] == "!":
-            self.search(flat[2:], not truth, joint=joint)
-        elif truth is not None and flat[0] in ("&&", "||"):
-            needs_all = (flat[0] == "&&") == truth
-            for each in arguments_of(flat):
-                if (
-                    needs_all
-                    or any(path.startswith("before/") for path in paths_of(each))
-                    or self.ledger.evaluate(each, View(self, Moment())) is truth
-                ):
-                    self.search(each, truth, joint=joint or needs_all)
-        else:
-            paths = own_paths(paths_of(flat))
-            joint = joint or len(paths) > 1
-            self.witnesses |= {(path, joint) for path in paths}
-            for key, expression in self.derived.items():
-                visit = key, truth if flat == ["read", key] else None, joint
-                if any(f"{it}/".startswith(f"{key}/") for it in paths) and visit not in self.seen:
-                    self.seen.add(visit)
-                    self.search(expression, visit[1], joint=joint)
-
-    def readings_us(self) -> list[int]:
-        ledger, rule, times = self.ledger, self.rule, []
-        trees = [each.tree for each in ledger.loaded if each.twin_id == rule.twin_id]
-        self.derived = {it["path"]: it["expression"] for it in trees if it["kind"] == "derive"}
-        self.witnesses, self.seen = set[tuple[str, bool]](), set[Any]()
-        self.search(rule.tree["expression"], True, joint=False)
-        series = [it for it, joint in self.witnesses if joint and it.startswith("telemetry/")]
-        records = [decode(raw) for it in series if (raw := ledger.leaf(rule, self.states[0], it))]
-        delays = [int(it["origin"]["block_time"]) - it["latest_us"] for it in records]
-        came_late = any(delay >= timeout for delay in delays for timeout in self.timeouts)
-        for path in {path for path, _ in self.witnesses}:
-            if path.startswith("telemetry/") or (path, False) in self.witnesses or not came_late:
-                times += ledger.times_of_changes(rule, {path})
-                continue
-            new, old = (ledger.leaf(rule, state, path) for state in self.states)
-            if len({raw and encode(decode(raw)["value"]) for raw in (new, old)}) > 1:
-                origin = decode(new)["origin"] if new else {"observed_at": self.now}
-                own = origin["observed_at"]
-                times.append(int(origin["block_time"] if own is None else own))
-        return [min(each, self.now) for each in times]
-
-    def conclude(self) -> None:
-        if not self.commands:
-            return
-        debt, is_borne_out = self.memory.load()["debt"], self.is_true and not waits(self.run)
-        if self.last:
-            if is_borne_out:
-                is_old = any(it <= self.last[0] for it in self.timeouts)
-                ages = [self.now - it for it in self.readings_us()] if is_old else []
-                self.last[:2] = min([self.last[0], *ages]), False
-            debt = self.debt_after(self.last[0], is_superseded=self.last[1])
-        elif is_borne_out and debt != NO_DEBT and (times := self.readings_us()):
-            age = self.now - max(times)
-            if self.can_pay(debt, age):
-                self.plan(max(times), Moment())
-                self.ages.append([age, False, debt])
-                debt = self.debt_after(min(age, debt[0]), is_superseded=False)
-        is_kept = is_borne_out or self.rule.tree["dead_time_us"]
-        self.memory.items["debt"] = debt if is_kept else NO_DEBT
-        self.outcomes = [
-            each and self.shortened(each, *age)
-            for each, age in zip(self.outcomes, self.ages, strict=True)
-        ]
+    def paying(self, debt: list[Any], witness: Witness | None) -> list[Any]:
+        """The age of a firing that pays, if there is one."""
+        if witness is None:
+            return []
+        is_superseded = witness.is_superseded or witness.is_stale
+        sets = debt[1] and self.has_desired and not is_superseded
+        sends = any(witness.age < it <= debt[0] for it in self.timeouts)
+        return [witness.age, is_superseded, debt] if sets or sends else []
 
     def shortened(self, firing: Firing, age: int, is_superseded: bool, debt: Any) -> Firing:
         def sends(timeout: int) -> bool:
@@ -190,6 +77,91 @@ class DecidingByAge(Deciding):
         return Firing(firing.plan._replace(effects=effects), values)
 
 
+class DecidingByAge(Deciding):
+    """Stage 2 for a `when` of the second edition."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.by_age = ByAge(self.rule, self.ledger.time_us)
+        self.ages: list[list[Any]] = []
+        self.last: list[Any] = []
+        self.is_true, self.is_settling, self.has_begun, self.alive = False, False, False, 0
+
+    def take(self, truth: bool, time: int, moment: Moment) -> None:
+        self.is_true = truth
+        self.learn_run(truth)
+        self.has_begun |= truth and not self.run
+        super().take(truth, time, moment)
+        if moment.old:
+            self.date(old=True)
+
+    def date(self, *, old: bool) -> None:
+        has_begun, self.has_begun = self.has_begun and self.by_age.commands, False
+        is_needed = has_begun and self.is_true and (waits(self.run) or self.last)
+        if is_needed and (witness := self.witness(old=old, begins=True)):
+            if not waits(self.run):
+                self.last[:2] = witness.age, witness.age > TEN_MINUTES_US
+            elif any(it <= witness.age for it in self.by_age.timeouts):
+                self.run[SINCE] = min(self.run[SINCE], self.now - witness.age)
+
+    def witness(self, *, old: bool = False, begins: bool = False) -> Witness | None:
+        return seek(self.ledger, self.rule, old=old, begins=begins)
+
+    def settle(self, moment: Moment) -> None:
+        if not (self.silent and self.run):
+            self.is_settling = True
+            super().settle(moment)
+            self.is_settling = False
+            return
+        self.ledger.pay(15 * len(self.silent))
+        written = self.ledger.last_written(self.rule, self.states[moment.old], self.silent)
+        if 0 < written < self.alive:
+            self.run[UNTIL] = max(self.run[UNTIL], self.alive + self.duration)
+        self.alive, acted = written, self.run[ACTED]
+        if acted <= written:
+            due = max(self.run[UNTIL], written + self.duration)
+            self.run[ACTED] = self.now if due <= self.now else 0
+            if due <= self.now and (moment.old or not acted):
+                self.fire(due, moment, 0)
+
+    def fire(self, time: int, moment: Moment, item: int) -> None:
+        count = len(self.outcomes)
+        super().fire(time, moment, item)
+        if len(self.outcomes) == count or not self.by_age.commands:
+            return
+        age = max(0, (self.run[UNTIL] if self.is_settling else self.now) - time)
+        self.ages.append([age, item == 1 or age > TEN_MINUTES_US, None])
+        if item == 0:
+            self.last = self.ages[-1]
+        elif age < self.rule.tree["dead_time_us"]:
+            old, new = self.memory.load()["debt"], self.by_age.owed(age, True)
+            self.memory.items["debt"] = [max(old[0], new[0]), new[1]]
+
+    def conclude(self) -> None:
+        if not (by_age := self.by_age).commands:
+            return
+        self.date(old=False)
+        debt, is_borne_out = self.memory.load()["debt"], self.is_true and not waits(self.run)
+        if self.last:
+            if is_borne_out:
+                witness = self.witness() if by_age.owed(*self.last) != NO_DEBT else None
+                self.last[1] = bool(witness and witness.is_superseded)
+                self.last[0] = min(self.last[0], witness.age) if witness else self.last[0]
+            debt = by_age.owed(*self.last)
+        elif is_borne_out and debt != NO_DEBT:
+            witness = self.witness()
+            if witness and (age := by_age.paying(debt, witness)):
+                self.plan(witness.time, Moment())
+                self.ages.append(age)
+                debt = by_age.owed(*age)
+        is_kept = is_borne_out or self.rule.tree["dead_time_us"]
+        self.memory.items["debt"] = debt if is_kept else NO_DEBT
+        self.outcomes = [
+            each and by_age.shortened(each, *age)
+            for each, age in zip(self.outcomes, self.ages, strict=True)
+        ]
+
+
 class OldData(SecondEdition):
     """What version 3 changes in the stages after a transaction."""
 
@@ -197,8 +169,44 @@ class OldData(SecondEdition):
 
     def last_written(self, rule: Rule, state: State, paths: list[str]) -> int:
         records = [decode(raw) for path in paths if (raw := self.leaf(rule, state, path))]
-        times = [(int(it["origin"]["block_time"]), it.get("latest_us", 2**63)) for it in records]
-        return max(map(min, times), default=0)
+        return max((times_of(each)[0] for each in records), default=0)
+
+    def is_kept(self, rule: Rule, head: bytes) -> bool:
+        if not rule.tree["path"].startswith("desired/"):
+            return False
+        raw = self.look(self.state, rule.twin_id, rule.tree["path"])
+        is_own = raw and decode(raw)["origin"]["authors"][0] == rule.version
+        witness = seek(self, rule, old=False, begins=True) if is_own else None
+        if witness and witness.is_superseded and not witness.is_stale:
+            self.pay(200)
+            self.fire(rule, Plan(self.time_of_cause(rule), self.seed(rule, head), []))
+        return bool(witness and (witness.is_superseded or witness.is_stale))
+
+    def decide_when(self, rule: Rule, heads: dict[str, bytes]) -> Any:
+        by_age, reading = ByAge(rule, self.time_us), Reading(self, rule, self.state)
+        if not by_age.commands:
+            return super().decide_when(rule, heads)
+        value, head = self.evaluate(rule.tree["expression"], reading), heads[rule.twin_id]
+        plan = self.begin_when(rule, head) if value is True else None
+        memory, age = Memory(self, rule), list[Any]()
+        debt = memory.load()["debt"]
+        if plan:
+            witness = seek(self, rule, old=False, begins=True)
+            witness = witness or Witness(plan.time_us, self.time_us)
+            age = [witness.age, witness.is_superseded, None]
+        elif value is True and debt != NO_DEBT:
+            age = by_age.paying(debt, seek(self, rule, old=False, begins=False))
+            if age:
+                self.pay(200)
+                plan = Plan(self.time_of_cause(rule), self.seed(rule, head), [], pays=True)
+        elif value is not True and not rule.tree["dead_time_us"]:
+            debt = NO_DEBT
+        memory.items["debt"] = by_age.owed(*age) if age else debt
+        memory.store(head)
+        if not plan:
+            return None if type(value) is bool or value is MISSING else FAILED
+        plan = self.with_effects(rule, reading, plan)
+        return plan if plan is FAILED else by_age.shortened(Firing(plan, None), *age).plan
 
     def begin_fan_out(self, rule: Rule, firing: Firing) -> None:
         name, number = rule.version.split("@")

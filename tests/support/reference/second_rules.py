@@ -76,6 +76,7 @@ class Plan(NamedTuple):
     time_us: int
     seed: bytes
     effects: list[Operation]
+    pays: bool = False
 
 
 def converted(value: Any) -> Any:
@@ -309,6 +310,8 @@ class WithRules(RuleOperations):
         old, deletes = stored(), value is MISSING
         if old == (b"" if deletes else self.message(value) and encode(value)):
             return
+        if not deletes and self.is_kept(rule, head):
+            return
         self.pay(200)
         time = self.time_of_cause(rule)
         seed = self.seed(rule, head)
@@ -319,19 +322,29 @@ class WithRules(RuleOperations):
         if stored() == old:
             self.state, self.events = state, self.events[:position]
 
+    def is_kept(self, rule: Rule, head: bytes) -> bool:
+        """Before version 3, a `derive` always writes a value that differs."""
+        return False
+
     def decide_when(self, rule: Rule, heads: dict[str, bytes]) -> Any:
         """Returns a plan, FAILED, or None if nothing is to happen."""
-        reading, dead_time = Reading(self, rule, self.state), rule.tree["dead_time_us"]
+        reading = Reading(self, rule, self.state)
         value = self.evaluate(rule.tree["expression"], reading)
         if value is not True:
             return None if value is False or value is MISSING else FAILED
+        plan = self.begin_when(rule, heads[rule.twin_id])
+        return plan and self.with_effects(rule, reading, plan)
+
+    def begin_when(self, rule: Rule, head: bytes) -> Plan | None:
         if f"twin/{rule.twin_id}" in self.before and self.is_true(rule, self.before):
             return None
         self.pay(200)
         time, last = self.time_of_cause(rule), get(self.state, rule.fired_key)
-        plan = Plan(time, self.seed(rule, heads[rule.twin_id]), [])
-        if dead_time and last and time - last["time_us"] < dead_time:
-            return None
+        plan = Plan(time, self.seed(rule, head), [])
+        dead_time = rule.tree["dead_time_us"]
+        return None if dead_time and last and time - last["time_us"] < dead_time else plan
+
+    def with_effects(self, rule: Rule, reading: Map, plan: Plan) -> Any:
         with suppress(RefusedError):
             for position in range(len(rule.tree["actions"])):
                 plan.effects.extend(self.effects_of(rule, reading, position, plan))
@@ -444,7 +457,7 @@ class WithRules(RuleOperations):
         except RefusedError:
             self.state, self.events = state, self.events[:position]
             return False
-        if rule.tree["dead_time_us"] and "second" not in rule.tree:
+        if rule.tree["dead_time_us"] and "second" not in rule.tree and not plan.pays:
             salt = salted(plan.seed, position, "fired")
             self.put(rule.fired_key, {"salt": salt, "time_us": plan.time_us})
         return True

@@ -12,6 +12,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
 from twinledger.execution.rules.inputs import POLICY_WORK, Inputs
+from twinledger.execution.rules.memory import witness
 from twinledger.execution.rules.turn import (
     FIRING_WORK,
     Bound,
@@ -34,6 +35,7 @@ from twinledger.twins.operations.parsed import work_of_operations
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin
+from twinledger.twins.records import leaf_origin
 from twinledger.twins.rules import mending, old_data, records
 from twinledger.twins.rules.binding import require_signed
 from twinledger.twins.rules.deciding import (
@@ -161,6 +163,8 @@ class Effects:
             charge_for_value(value, self._context.limits.max_value_depth, self.budget)
         if stored == (b"" if value is MISSING else encode(value)):
             return
+        if value is not MISSING and self._keeps_desired(state, bound, rule):
+            return
         firing = self.new_firing(bound, rule, inputs)
         firing.operations.append(plan_derive(rule.definition, value, firing.cause))
         above, mark = Overlay(state), self._mark()
@@ -169,6 +173,23 @@ class Effects:
             self._undo(mark)
         else:
             state.merge(above)
+
+    def _keeps_desired(self, state: Overlay, bound: Bound, rule: ActiveRule) -> bool:
+        """Returns whether a `derive` leaves its own desired value, which newer readings gave it."""
+        if not old_data.minds_age(rule.definition, self._context.protocol):
+            return False
+        inputs, states = self.inputs(state, bound, rule), (self._before, state)
+        leaf = inputs.leaf(rule.definition.path)
+        if leaf is None or leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
+            return False
+        reading = witness(states, bound.twin, bound.access, rule, self.budget, begins=True)
+        if reading is None or not (reading.is_superseded or reading.is_stale):
+            return False
+        if not reading.is_stale:  # else an earlier receipt has said so
+            firing = self.new_firing(bound, rule, inputs)
+            firing.leave_out(reading.age)
+            self._apply_effects(state, firing)
+        return True
 
     # when
 
@@ -248,7 +269,8 @@ class Effects:
                 self._follow_effects(above, changed, state)
             else:
                 self._follow_effects_for_other(above, changed, state)
-        if firing.rule.definition.dead_time_us and firing.rule.definition.second is None:
+        definition = firing.rule.definition
+        if definition.dead_time_us and definition.second is None and not firing.pays:
             salt = leaf_salt(firing.seed, first, b"fired")
             above.put(firing.fired_key(), records.encode_fired(firing.cause.time_us, salt))
         state.merge(above)

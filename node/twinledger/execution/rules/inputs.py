@@ -81,7 +81,7 @@ class Leaf:
     def written_us(self, protocol: int) -> int:
         """Returns the time of the block that last wrote it, unless that brought only old data."""
         time_us = leaf_origin(self.form, self.raw).block_time_us
-        if self.form is SERIES_FORM and protocol >= old_data.SINCE_PROTOCOL:
+        if protocol >= old_data.SINCE_PROTOCOL:
             return old_data.alive_us(self.time_us(), time_us)
         return time_us
 
@@ -207,41 +207,27 @@ class Inputs:
             tallies.private_mark(state, twin_id, each) > 0 for each in series_at(paths)
         ):
             return CALENDAR_END_US
-        leaves = [self._readable_leaf(path) for path in paths]
+        leaves = [self.readable_leaf(path) for path in paths]
         return max([leaf.written_us(protocol) for leaf in leaves if leaf is not None], default=0)
-
-    def delay_us(self, path: str) -> int:
-        """Returns the age of the value at a path when it was last written; 0 if there is none."""
-        leaf = self._readable_leaf(path)
-        if leaf is None:
-            return 0
-        return leaf_origin(leaf.form, leaf.raw).block_time_us - leaf.time_us()
 
     def records(self, paths: tuple[str, ...]) -> list[bytes]:
         """Returns the record that holds each path; empty if there is none that it may read."""
-        leaves = [self._readable_leaf(path) for path in paths]
+        leaves = [self.readable_leaf(path) for path in paths]
         return [b"" if leaf is None else leaf.raw for leaf in leaves]
 
     def time_of_cause(
         self, paths: tuple[str, ...], before: Inputs, block_time_us: int
     ) -> int | None:
         """Returns the time of the cause, from those of these paths that were written since."""
-        listed = [self.changed_us(path, before, block_time_us, True) for path in paths]
+        listed = [self._changed_us(path, before, block_time_us) for path in paths]
         times_us = [each for each in listed if each is not None]
         return time_of_cause(times_us, block_time_us) if times_us else None
 
-    def changed_us(
-        self, path: str, before: Inputs, block_time_us: int, may_repeat: bool
-    ) -> int | None:
-        """Returns the time of a path that was written since; with the same value, if it may be."""
-        leaf, earlier = self._readable_leaf(path), before._readable_leaf(path)
+    def _changed_us(self, path: str, before: Inputs, block_time_us: int) -> int | None:
+        leaf, earlier = self.readable_leaf(path), before.readable_leaf(path)
         if leaf is None:
             return None if earlier is None else block_time_us  # a deletion has no time of its own
-        if earlier is None:
-            return leaf.time_us()
-        if may_repeat:
-            return None if earlier.raw == leaf.raw else leaf.time_us()
-        return None if earlier.encoded_value() == leaf.encoded_value() else leaf.time_us()
+        return None if earlier is not None and earlier.raw == leaf.raw else leaf.time_us()
 
     def related(self, name: str) -> str:
         """Returns the twin that the rule may act on through a relationship.
@@ -289,12 +275,13 @@ class Inputs:
         self._budget.charge(_LOOKUP_WORK + len(raw) // _RECORD_BYTES_PER_WORK)
         return Leaf(key, raw, form)
 
-    def _readable_leaf(self, path: str) -> Leaf | None:
+    def readable_leaf(self, path: str) -> Leaf | None:
+        """Returns the leaf that holds a path; None if there is none that the rule may read."""
         if self._is_bound and path.startswith(RELATED):
             name, rest = related_path(path)
             is_one = tallies.named_count(self._state, self._twin.twin_id, name) <= 1
             target = self._target(name) if is_one else None
-            return None if target is None else target._readable_leaf(rest)  # noqa: SLF001
+            return None if target is None else target.readable_leaf(rest)
         if self._may_read(path):
             return self._leaf_holding(path)
         self._budget.charge(_LOOKUP_WORK)

@@ -20,17 +20,11 @@ from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
-from twinledger.execution.faults import OwnState, raise_if_final
+from twinledger.execution.faults import OwnState
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook
 from twinledger.execution.rules.effects import Effects, is_relinked
-from twinledger.execution.rules.turn import (
-    FIRING_WORK,
-    Bound,
-    Firing,
-    Turn,
-    rule_error,
-    second_seed,
-)
+from twinledger.execution.rules.first_edition import FirstTurn
+from twinledger.execution.rules.turn import FIRING_WORK, Bound, Firing, Turn, second_seed
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
@@ -41,16 +35,8 @@ from twinledger.twins import tallies
 from twinledger.twins.change import Detail
 from twinledger.twins.private.notices import unreported
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import (
-    NOTICE_FAILED,
-    NOTICE_MIGRATED,
-    NOTICE_UNRELATED,
-    Budget,
-    dead_time_is_over,
-    is_true,
-)
+from twinledger.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED, Budget
 from twinledger.twins.rules.definitions import Action, RuleKind
-from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.old_data import SINCE_PROTOCOL, drops_desired
 from twinledger.twins.rules.planning import plan_action
 from twinledger.twins.rules.progress import (
@@ -135,45 +121,22 @@ class RulePass:
     def _decide(
         self, state: Overlay, bound: Bound, rule: ActiveRule, firings: list[Firing]
     ) -> None:
-        second = rule.definition.second
+        second, states = rule.definition.second, (self._before, state)
         if second is None:
             if bound.is_written:
-                self._decide_first(state, bound, rule, firings)
+                firings += FirstTurn(
+                    self._own, self._context, self.done, states, bound, rule
+                ).take()
             return
         is_triggered = (
             second.is_timed and rule.full_name in bound.triggered and not bound.twin.retired
         )
         if bound.is_written or is_triggered or is_relinked(bound, second):
             offer_interpreter_lock()
-            states = (self._before, state)
             turn = Turn(self._own, self._context, self._budget, states, bound, rule, second)
             if turn.take() and is_triggered:
                 self._is_due = True
             firings += turn.firings
-
-    def _decide_first(
-        self, state: Overlay, bound: Bound, rule: ActiveRule, firings: list[Firing]
-    ) -> None:
-        """Adds a firing if the rule's condition became true, or cannot be evaluated."""
-        definition, now_us = rule.definition, self._context.time_us
-        inputs = self.done.inputs(state, bound, rule)
-        try:
-            if not is_true(definition.expression, inputs.read, now_us, self._budget):
-                return
-        except EvaluationError as error:
-            failed = Firing(rule, bound, self.done.cause(bound, now_us), b"")
-            failed.error = rule_error(error)
-            firings.append(failed)
-            return
-        if self.done.held(self._before, inputs, bound, rule, when_new=False):
-            return
-        firing = self.done.new_firing(bound, rule, inputs)
-        last = state.get(firing.fired_key())
-        last_us = None if last is None else records.decode_fired(last)
-        if dead_time_is_over(definition.dead_time_us, last_us, firing.cause.time_us):
-            firing.error = self._own.attempt(firing.plan, inputs.read, inputs)
-            raise_if_final(firing.error)
-            firings.append(firing)
 
     def _fire(self, state: Overlay, firing: Firing) -> bool:
         """Fires. Without a write it gets a share, or costly rules could keep every trigger out."""

@@ -8,18 +8,19 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed
 from twinledger.execution.rules.inputs import Inputs
+from twinledger.execution.rules.memory import Memory, witness
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.state import Overlay, decode_leaf
 from twinledger.twins.access import Access
-from twinledger.twins.change import Detail, chained_salt
+from twinledger.twins.change import Detail
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import SeriesSpan
-from twinledger.twins.rules import binding, old_data, records
+from twinledger.twins.rules import old_data, records
 from twinledger.twins.rules.deciding import Budget, Read, as_failure
-from twinledger.twins.rules.definitions import Definition, Second
+from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import BEFORE
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -30,17 +31,14 @@ from twinledger.twins.rules.planning import (
     timely_operations,
     timely_values,
 )
-from twinledger.twins.rules.progress import Watch, watch_key
+from twinledger.twins.rules.progress import Watch
 from twinledger.twins.rules.watching import Watcher
+from twinledger.twins.rules.witnesses import Reading
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1.operation_pb2 import Operation
 
 FIRING_WORK: Final = 200
 """The cost of a firing or failure, with its event and its refusal."""
-_WATCH_WORK: Final = 30
-"""The cost of reading what a rule remembers, with the acceptance that it belongs to."""
-_STORE_WORK: Final = 150
-"""The cost of writing that, with its path in the state tree."""
 _SILENT_WORK: Final = 15
 """The cost of reading when a value was written."""
 _NONE: Final = frozenset[str]()
@@ -122,6 +120,7 @@ class Firing:
         values: The canonical values of its action on each related twin, if it has one.
         related_id: The related twin, if it is that action on one of them.
         left_out: The reason why it does less than its rule says.
+        pays: Whether it only makes up for what an earlier one left out.
     """
 
     __slots__ = (
@@ -130,6 +129,7 @@ class Firing:
         "error",
         "left_out",
         "operations",
+        "pays",
         "related_id",
         "rule",
         "seed",
@@ -146,6 +146,7 @@ class Firing:
         self.values: tuple[bytes, ...] | None = None
         self.related_id = ""
         self.left_out: LedgerError | None = None
+        self.pays = False
 
     def new_id(self, position: int) -> str:
         """Returns the id of the twin that the action at a position creates."""
@@ -169,7 +170,7 @@ class Firing:
 
     def leave_out(self, age: old_data.Age) -> None:
         """Drops the planned effects for which its cause is too old."""
-        definition = self.rule.definition
+        definition, self.pays = self.rule.definition, age.debt is not None
         self.operations = timely_operations(self.operations, age, self.cause)
         if (action := definition.fan_out) is not None and self.values is not None:
             self.values = timely_values(action, self.values, age)
@@ -222,8 +223,7 @@ class Turn:
         self._second: Final = second
         self._inputs: Final = Inputs(states[1], bound.twin, bound.access, rule, budget)
         self._earlier: Final = self._inputs.at(states[0])
-        self._watch: Watch | None = None
-        self._content: list[CanonicalValue] = []
+        self._memory: Final = Memory(context, budget, states[1], bound.twin, rule)
 
     def take(self) -> bool:
         """Decides, and returns whether the rule acts or remembers something new."""
@@ -236,7 +236,7 @@ class Turn:
         for at, age in enumerate(watcher.ages):
             if age is not old_data.NEWS:
                 self.firings[at].leave_out(age)
-        error, watch = watcher.error, self._watch
+        error, watch = watcher.error, self._memory.watch
         # Else anybody could fill a history with failures, by triggering a rule again and again.
         is_known = watch is not None and watch.failing and not self._bound.is_written
         if error is not None and not is_known:
@@ -244,7 +244,7 @@ class Turn:
             self.firings[-1].error = rule_error(error)
         if watch is not None and second.is_timed:
             watch.failing = error is not None
-        return self._store() or len(self.firings) > 0
+        return self._memory.store() or len(self.firings) > 0
 
     def became_true(self) -> bool:
         """Returns whether the change of the twin would have begun a run."""
@@ -259,7 +259,7 @@ class Turn:
         watch = self.load_watch()
         if watch.run and not self._watcher().holds(at_rest(self._inputs.read, self._budget)):
             watch.run = None
-        self._store()
+        self._memory.store()
 
     def _watcher(self) -> Watcher:
         now_us, protocol = self._context.time_us, self._context.protocol
@@ -267,34 +267,7 @@ class Turn:
 
     def load_watch(self) -> Watch:
         """Returns the rule's memory of the twin, without the runs of another acceptance."""
-        twin, rule = self._bound.twin, self._rule
-        self._budget.charge(_WATCH_WORK)
-        raw = self._state.get(watch_key(twin.twin_id, rule.full_name))
-        watch = self._watch = Watch() if raw is None else Watch.decode(raw)
-        self._content = watch.content()
-        position = 0 if raw is None else rule.acceptance(self._state, twin.owner)
-        if watch.acceptance != position:
-            watch.acceptance = position
-            # Nothing has watched the twin in between, or another version has.
-            if rule.name not in binding.load_followed(self._state, twin.twin_id):
-                watch.run = watch.late = None
-                watch.debt = old_data.NO_DEBT
-        return watch
-
-    def _store(self) -> bool:
-        watch = self._watch
-        if watch is None or (content := watch.content()) == self._content:
-            return False
-        self._budget.charge(_STORE_WORK)
-        twin = self._bound.twin
-        key = watch_key(twin.twin_id, self._rule.full_name)
-        if content:
-            watch.acceptance = self._rule.acceptance(self._state, twin.owner)
-            salt = chained_salt(self._context, key + twin.history_head, self._state.get(key))
-            self._state.put(key, watch.encode(salt))
-        else:
-            self._state.delete(key)
-        return True
+        return self._memory.load()
 
     def past(self) -> Read | None:
         """Returns the twin before the transaction; None if it did not exist."""
@@ -307,17 +280,10 @@ class Turn:
         paths, now_us = self._second.condition_paths, self._context.time_us
         return self._inputs.time_of_cause(paths, self._earlier, now_us)
 
-    def rules(self) -> list[Definition]:
-        """Returns the rules in force for the twin, in their order."""
-        return [each.definition for each in self._bound.rules]
-
-    def reading_us(self, path: str, may_repeat: bool) -> int | None:
-        """Returns the time of a path that was written; with the same value, if it `may_repeat`."""
-        return self._inputs.changed_us(path, self._earlier, self._context.time_us, may_repeat)
-
-    def delay_us(self, path: str) -> int:
-        """Returns the age of a series' latest sample when the series was last written, or 0."""
-        return self._inputs.delay_us(path)
+    def witness(self, is_past: bool, begins: bool) -> Reading | None:
+        """Returns the reading that bears the condition out, before the transaction or after it."""
+        states, bound = (self._before, self._before if is_past else self._state), self._bound
+        return witness(states, bound.twin, bound.access, self._rule, self._budget, begins=begins)
 
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""

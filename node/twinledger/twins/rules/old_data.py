@@ -1,4 +1,4 @@
-"""Old data is not news: what a `when` of the second edition leaves out under protocol 3.
+"""Old data is not news: what a rule leaves out under protocol 3.
 
 Alarms, new twins and reported properties describe the past, so history causes them as it would
 have at the time. Commands and desired values act on a machine now.
@@ -9,12 +9,9 @@ hot. It is therefore a `Debt`, which a later reading pays if it bears the condit
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from twinledger.twins.rules.deciding import Budget, Read, leaf_keys, truth_of
-from twinledger.twins.rules.definitions import Action, ActionKind, Definition, RuleKind
-from twinledger.twins.rules.expressions import AND, BEFORE, OR, READ, Node, own_paths
+from twinledger.twins.rules.definitions import Action, ActionKind, Definition
 
 SINCE_PROTOCOL: Final = 3
 OLD_US: Final = 600_000_000
@@ -38,7 +35,7 @@ class Age(NamedTuple):
     """How old the cause of a firing is. The default is that of news.
 
     Attributes:
-        age_us: The time from the newest reading that bears the firing out until the ledger heard.
+        age_us: How old the reading that bears the firing out was when the ledger heard of it.
         is_superseded: Whether the ledger has newer readings, which do not bear it out.
         debt: That of an earlier firing, if this one does nothing but pay it.
     """
@@ -82,14 +79,23 @@ def unsent(age: Age, rule: Definition) -> list[str]:
 def unset(age: Age, rule: Definition) -> list[str]:
     """Returns the paths of the desired values that would be set over newer readings."""
     actions = [each for each in rule.actions if each.kind is ActionKind.SET and age.is_superseded]
-    return [path for each in actions for path, _ in each.assignments if path.startswith(_DESIRED)]
+    paths = [rule.path] if age.is_superseded else []
+    paths += [path for each in actions for path, _ in each.assignments]
+    return [each for each in paths if each.startswith(_DESIRED)]
 
 
 def debt_of(age: Age, rule: Definition) -> Debt:
     """Returns what is owed after a firing."""
     if age.debt is not None:
-        age = Age(min(age.age_us, age.debt.unsent_us))
+        age = Age(min(age.age_us, age.debt.unsent_us), age.is_superseded and age.debt.is_unset)
     return Debt(age.age_us if unsent(age, rule) else 0, len(unset(age, rule)) > 0)
+
+
+def minds_age(rule: Definition, protocol: int) -> bool:
+    """Returns whether a rule leaves anything out for old data. A silence is never old."""
+    if protocol < SINCE_PROTOCOL or (rule.second is not None and len(rule.second.silent) > 0):
+        return False
+    return rule.path.startswith(_DESIRED) or any(commands(each) for each in rule.actions)
 
 
 def commands(action: Action) -> bool:
@@ -105,45 +111,6 @@ def drops_desired(action: Action, values: tuple[bytes, ...], earlier: tuple[byte
     return any(path.startswith(_DESIRED) and old and not new for (path, _), new, old in assigned)
 
 
-def witnesses(
-    condition: Node, rules: Iterable[Definition], read: Read, now_us: int, budget: Budget
-) -> tuple[set[str], set[str]]:
-    """Returns the paths whose readings bear a true condition out, given all rules of its twin.
-
-    They are those of each part of an `&&`, of the true parts of an `||`, and of the `derive`s
-    behind them: a derived value that stays the same is not written again.
-
-    Returns:
-        Those that do so alone, and those that do so together with others.
-    """
-    derived = {it.path: it.expression for it in rules if it.kind is RuleKind.DERIVE}
-    alone, joint, seen = set[str](), set[str](), set[tuple[str, bool | None, bool]]()
-    parts: list[tuple[Node, bool | None, bool]] = [(condition, True, False)]
-    while parts:
-        node, truth, is_joint = parts.pop()
-        budget.charge(1 + len(node.paths))
-        if truth is not None and node.name == "!":
-            parts.append((node.arguments[0], not truth, is_joint))
-        elif truth is not None and node.case == (AND if truth else OR):
-            parts += [(each, truth, True) for each in node.arguments]
-        elif truth is not None and node.case == (OR if truth else AND):
-            for each in node.arguments:
-                is_step = any(path.startswith(BEFORE) for path in each.paths)  # none is at rest
-                if is_step or truth_of(each, read, now_us, budget) is truth:
-                    parts.append((each, truth, is_joint))
-        else:
-            paths = own_paths(node.paths)
-            is_joint = is_joint or len(paths) > 1
-            (joint if is_joint else alone).update(paths)
-            for path in paths:
-                for key in leaf_keys(path):
-                    known = truth if node.case == READ and node.content == key else None
-                    if key in derived and (key, known, is_joint) not in seen:
-                        seen.add((key, known, is_joint))
-                        parts.append((derived[key], known, is_joint))
-    return alone, joint
-
-
-def alive_us(latest_us: int, written_us: int) -> int:
-    """Returns a series' last sign of life, given its latest time and its last write's block's."""
-    return min(latest_us, written_us)
+def alive_us(own_us: int, written_us: int) -> int:
+    """Returns a value's last sign of life, given its own time and its last write's block's."""
+    return min(own_us, written_us)

@@ -27,6 +27,7 @@ from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
 from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt
 from twinledger.twins.rules.progress import Run, Watch
+from twinledger.twins.rules.witnesses import Reading
 
 
 def violation_us(
@@ -73,16 +74,8 @@ class Subject(Protocol):
         """Returns the time of the cause; None if nothing that the condition reads was written."""
         ...
 
-    def rules(self) -> list[Definition]:
-        """Returns the rules in force for the twin, in their order."""
-        ...
-
-    def reading_us(self, path: str, may_repeat: bool) -> int | None:
-        """Returns the time of a path that was written; with the same value, if it `may_repeat`."""
-        ...
-
-    def delay_us(self, path: str) -> int:
-        """Returns the age of a series' latest sample when the series was last written, or 0."""
+    def witness(self, is_past: bool, begins: bool) -> Reading | None:
+        """Returns the result of `find_witness`, before the transaction or after it."""
         ...
 
     def written_us(self, is_past: bool) -> int:
@@ -129,11 +122,11 @@ class Watcher:
         self.ages: Final[list[Age]] = []
         self._definition: Final = definition
         self._knows_old_data: Final[bool] = protocol >= old_data.SINCE_PROTOCOL
-        self._minds_age: Final[bool] = (
-            self._knows_old_data
-            and not second.silent
-            and any(old_data.commands(each) for each in definition.actions)
-        )
+        self._minds_age: Final = old_data.minds_age(definition, protocol)
+        self._is_undated = False
+        """Whether a run has begun for which no witness was sought yet."""
+        self._alive_us = 0
+        """The last sign of life before the transaction, if a silence has asked for it."""
         self._newest = -1
         """The position in `ages` of the last firing that no late sample caused."""
         self._truth = False
@@ -158,6 +151,7 @@ class Watcher:
         if second.is_restless and (past := self._subject.past()) is not None:
             # What became due must not depend on whether a trigger came before this write.
             self._take(self.holds(past), self._now_us, past)
+            self._date_run(True)
             if second.silent:
                 self._fire_if_due(past, True)
         moments.begin_late()
@@ -177,6 +171,7 @@ class Watcher:
             self._fire_if_due(moments.read, False)
             self._memory().run = self._run
         if self._minds_age:
+            self._date_run(False)
             self._settle_debt(moments)
 
     def holds(self, read: Read) -> bool:
@@ -227,6 +222,7 @@ class Watcher:
             self._run = Run(time_us, self._now_us, self._now_us)
         elif self._run is None:
             self._run = Run(time_us, self._now_us + self._second.duration_us)
+            self._is_undated = self._minds_age
             if self._second.duration_us == 0:
                 self._fire_run(read)
         self._is_known = True
@@ -260,6 +256,11 @@ class Watcher:
         if run is None:
             return
         written_us = self._subject.written_us(is_past) if second.silent else 0
+        if is_past:
+            self._alive_us = written_us
+        elif self._knows_old_data and 0 < written_us < self._alive_us:
+            # An older value that replaces a newer one does not bring the silence forward.
+            run.until_us = max(run.until_us, self._alive_us + second.duration_us)
         time_us = due_us(second, run, written_us)
         if time_us is None:
             return
@@ -274,43 +275,44 @@ class Watcher:
         else:
             self._fire_run(read, True)
 
+    def _date_run(self, is_past: bool) -> None:
+        """Gives a run that has begun the age of its witness, which its moment need not have."""
+        run, is_undated, self._is_undated = self._run, self._is_undated, False
+        is_waiting = run is not None and run.acted_us == 0
+        if not (is_undated and self._truth and (is_waiting or self._newest >= 0)):
+            return
+        if (reading := self._subject.witness(is_past, True)) is None:
+            return
+        age = Age(reading.age_us, reading.age_us > OLD_US)
+        if not is_waiting:
+            self.ages[self._newest] = age
+        elif run is not None and old_data.unsent(age, self._definition):
+            run.since_us = min(run.since_us, self._now_us - age.age_us)
+
     def _settle_debt(self, moments: Moments) -> None:
-        """Lets the newest reading vouch for the last firing, or pay what an earlier one owes."""
-        run, rule, watch = self._run, self._definition, self._memory()
+        """Lets the witness vouch for the last firing, or pay what an earlier one owes."""
+        run, rule, watch, subject = self._run, self._definition, self._memory(), self._subject
         is_borne_out = self._truth and (run is None or run.acted_us != 0)
         if self._newest >= 0:
             age = self.ages[self._newest]
             if is_borne_out:
-                heard_us = self._heard_us(moments) if old_data.unsent(age, rule) else None
-                age = Age(min(age.age_us, self._now_us - (heard_us or 0)))
+                is_old = old_data.debt_of(age, rule) != NO_DEBT
+                reading = subject.witness(False, False) if is_old else None
+                vouched = Age(age.age_us) if reading is None else reading.age
+                age = Age(min(age.age_us, vouched.age_us), vouched.is_superseded)
             self.ages[self._newest], watch.debt = age, old_data.debt_of(age, rule)
         elif is_borne_out and watch.debt != NO_DEBT:
-            heard_us = self._heard_us(moments)
-            age = Age(self._now_us - (heard_us or 0), False, watch.debt)
-            if heard_us is not None and any(old_data.acts(age, each) for each in rule.actions):
-                self.ages.append(age)
-                watch.debt = old_data.debt_of(age, rule)
-                self._subject.fire(heard_us, moments.read)
+            reading = subject.witness(False, False)
+            paid = None if reading is None else reading.payment(watch.debt, rule)
+            if reading is not None and paid is not None:
+                self.ages.append(paid)
+                watch.debt = old_data.debt_of(paid, rule)
+                moments.end()
+                moments.is_resting = True
+                subject.fire(reading.time_us, moments.read)
         # With a dead time it outlasts the run, because the next one may be held back.
         if not is_borne_out and self._dead_time_us == 0:
             watch.debt = NO_DEBT
-
-    def _heard_us(self, moments: Moments) -> int | None:
-        """Returns the time of the transaction's newest reading that bears the condition out."""
-        moments.end()
-        moments.is_resting = True
-        subject, read, budget = self._subject, moments.read, self._budget
-        rules = subject.rules()
-        alone, joint = old_data.witnesses(self._condition, rules, read, self._now_us, budget)
-        series = {each for each in joint if each.startswith("telemetry/")}
-        delay_us = max([subject.delay_us(each) for each in sorted(series)], default=0)
-        # Else a property that is written again and again would make an old sample news.
-        counted = series if old_data.unsent(Age(delay_us), self._definition) else joint
-        times_us = [
-            subject.reading_us(each, each in alone or each in counted)
-            for each in sorted(alone | joint)
-        ]
-        return max([min(it, self._now_us) for it in times_us if it is not None], default=None)
 
     def _watch_corrected(self, moments: Moments) -> None:
         """Fails if a corrected value begins a run: the samples around it decide on its length."""

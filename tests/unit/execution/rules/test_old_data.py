@@ -51,11 +51,28 @@ def test_history_raises_its_alarm_and_the_receipt_says_that_the_command_was_left
     assert result.firings[0].detail == "the time for the command stop has passed"
 
 
-def test_protocol_2_and_edition_1_keep_their_meaning():
+def test_protocol_2_keeps_its_meaning():
     assert did(ruled(STOP).submit(samples(t={0: 130, 5: 60}))) == [[SENT, RAISED]]
+
+
+def test_edition_1_leaves_a_command_out_and_makes_up_for_it():
     chain = under_3()
     adopt(chain, f"edition 1 {STOP}")
-    assert did(chain.submit(samples(t={0: 130}))) == [[SENT, RAISED]]
+    assert did(at(chain, 60, live(t={10: 130}))) == [[RAISED, "DEADLINE_PASSED"]]
+    assert did(at(chain, 60, live(t={20: 130}))) == []
+    assert did(at(chain, 61, live(t={61: 130}))) == [[SENT]]
+    assert did(at(chain, 62, live(t={62: 130}))) == []
+    assert chain.state.get(b"watch/pump/utility/rule") is None
+
+
+def test_in_edition_1_a_debt_outlasts_the_dead_time_and_paying_it_starts_none():
+    chain = under_3()
+    adopt(chain, f"edition 1 {STOP}".replace("then", "at most once in 1h then"))
+    at(chain, 60, live(t={10: 130}))
+    at(chain, 60, live(t={20: 60}))
+    assert did(at(chain, 61, live(t={61: 130}))) == [[SENT]]
+    at(chain, 62, live(t={62: 60}))
+    assert did(at(chain, 71, live(t={71: 130}))) == [[SENT, RAISED]]
 
 
 @pytest.mark.parametrize(("minute", "is_sent"), [(64.99, True), (65, False)])
@@ -150,9 +167,106 @@ def test_a_cool_sensor_does_not_vouch_for_the_old_reading_of_another(rules):
     assert sends(at(chain, 61, live(b={61: 130})))
 
 
-def test_nor_does_it_in_the_same_transaction():
-    chain = under_3("when telemetry.a > 100 || telemetry.b > 100 then send stop within 5m")
+@pytest.mark.parametrize("condition", ["telemetry.a > 100 || telemetry.b > 100", "hot == true"])
+def test_nor_does_it_in_the_same_transaction(condition):
+    derive = "derive hot = telemetry.a > 100 || telemetry.b > 100"
+    chain = under_3(derive, f"when {condition} then send stop within 5m")
     assert not sends(at(chain, 60, live(a={0: 130}, b={60: 20})))
+    assert sends(at(chain, 61, live(a={61: 130})))
+
+
+def with_tank(condition, *rules):
+    """The pump stops by a condition on the tank that it feeds, which has the other rules."""
+    chain = under_3(f"when {condition} then send stop within 5m")
+    assert chain.submit(create("tank", model="Tank"), relate("pump", "feeds", "tank")).committed
+    for name, body in zip("xyz", rules, strict=False):
+        adopt(chain, f"edition 2 {body}", name, 'model "Tank"')
+    return chain
+
+
+def tank(**series):
+    return samples("tank", START_US, **series)
+
+
+@pytest.mark.parametrize("look", [TRIGGER, update("pump", set_("x", 1))], ids=["trigger", "write"])
+@pytest.mark.parametrize(
+    "rules",
+    [
+        ["related(feeds).telemetry.t > 100"],
+        ["related(feeds).hot", "derive hot = telemetry.t > 100"],
+        ["related(feeds).hot", "when telemetry.t > 100 then set hot = true"],
+        ["related(feeds).telemetry.t > 100 && now > timestamp(0)"],
+    ],
+    ids=["sample", "derived", "set", "with a clock"],
+)
+def test_a_related_reading_is_as_old_as_it_was_on_arrival(rules, look):
+    chain = with_tank(*rules)
+    at(chain, 60, tank(t={54: 130}))
+    assert did(at(chain, 60, look)) == [["DEADLINE_PASSED"]]
+    assert at(chain, 61, TRIGGER).outcome == "RULE_NOT_DUE"
+    at(chain, 62, tank(t={62: 130}))
+    assert did(at(chain, 90, look)) == [[SENT]]
+    assert at(chain, 91, TRIGGER).outcome == "RULE_NOT_DUE"
+    chain = with_tank(*rules)
+    at(chain, 60, tank(t={60: 130}))
+    assert did(at(chain, 90, look)) == [[SENT]]
+
+
+@pytest.mark.parametrize(("later", "is_sent"), [(50, False), (65, True)])
+def test_a_duration_that_a_related_old_reading_began_sends_only_after_a_recent_one(later, is_sent):
+    chain = with_tank("related(feeds).telemetry.t > 100 for 10m")
+    at(chain, 60, tank(t={0: 130}))
+    at(chain, 60, TRIGGER)
+    at(chain, 65, tank(t={later: 130}))
+    assert sends(at(chain, 70, TRIGGER)) == is_sent
+
+
+def test_a_related_limit_that_was_set_in_time_does_not_vouch_for_an_old_sample():
+    chain = with_tank("telemetry.t > related(feeds).limit")
+    at(chain, 59, update("tank", set_("limit", 100)))
+    assert not sends(at(chain, 60, live(t={0: 130})))
+    assert at(chain, 61, TRIGGER).outcome == "RULE_NOT_DUE"
+
+
+def test_a_value_that_a_rule_has_set_is_as_old_as_the_readings_behind_it():
+    latch = "when related(feeds).telemetry.t > 100 then set hot = true"
+    chain = with_tank("hot for 1m")
+    adopt(chain, f"edition 2 {latch}", "latch")
+    at(chain, 60, tank(t={0: 130}))
+    at(chain, 60, trigger_rule("utility/latch", "pump"))
+    at(chain, 60, TRIGGER)
+    assert did(at(chain, 61, TRIGGER)) == [["DEADLINE_PASSED"]]
+    at(chain, 62, tank(t={62: 130}))
+    assert did(at(chain, 62, TRIGGER)) == [[SENT]]
+
+
+def test_a_value_that_the_rule_of_another_twin_has_set_counts_as_recent():
+    """No reading of that twin could make up for the command."""
+    chain = under_3("when hot for 1m then send stop within 5m")
+    chain.submit(create("tank", model="Tank"), relate("tank", "feeds", "pump"))
+    adopt(chain, "when telemetry.t > 100 then set hot = true on feeds", "x", 'model "Tank"')
+    at(chain, 60, tank(t={0: 130}))
+    at(chain, 60, TRIGGER)
+    assert sends(at(chain, 61, TRIGGER))
+
+
+def test_rules_that_cost_too_much_to_follow_keep_back_neither_the_write_nor_the_command():
+    small = Both(replace(DEFAULT_LIMITS, max_block_work=20_000))
+    derive = f'derive hot = telemetry.t > 100 && "{"x" * 1_000}" != "{"y" * 1_000}"'
+    chain = ruled(derive, "when hot then send stop within 5m", chain=small, protocol=3)
+    assert sends(at(chain, 60, live(t={0: 130})))
+
+
+def observed(minute, *changes):
+    return update("pump", *changes, observed=START_US + minute * MINUTE_US)
+
+
+@pytest.mark.parametrize(("due", "is_sent"), [(30, False), (70, True)])
+def test_a_deadline_that_old_data_has_set_commands_if_it_passes_afterwards(due, is_sent):
+    chain = under_3("when int(now) > due then send stop within 5m")
+    results = [at(chain, 60, observed(0, set_("due", START_US // 10**6 + 60 * due)))]
+    results.append(at(chain, 90, TRIGGER))
+    assert any(sends(each) for each in results if each.committed) == is_sent
 
 
 @pytest.mark.parametrize("condition", ["telemetry.t > 100 && x == 1", "telemetry.t > 100 * x"])
@@ -201,6 +315,54 @@ def test_no_desired_value_is_set_over_newer_readings(batches, is_set):
     assert results[-1] == [["TWIN_UPDATED", *["VALUE_IS_LATE"] * (not is_set)]]
     assert reported(chain, "pump") == {"state": "hot"}
     assert reported(chain, "pump", "desired") == ({"power": 0} if is_set else {})
+
+
+def power(chain):
+    return reported(chain, "pump", "desired")["power"]
+
+
+def test_a_derived_desired_value_follows_the_latest_sample_whatever_comes_late():
+    chain = under_3("derive desired.power = telemetry.t > 100 ? 0 : 1")
+    chain.submit(samples(t={0: 60, 1: 61, 2: 62}))
+    hour = [(PAST_US + each * MINUTE_US, 60 + each) for each in range(3)]
+    for change in (SampleChange(*hour[1], 130, False), SampleChange(*hour[0], None, True)):
+        assert chain.submit(*correcting("pump", "t", hour, change)).committed
+        hour[1] = hour[1][0], 130
+        assert power(chain) == 1
+    chain.submit(samples(t={-1: 130}))
+    assert power(chain) == 1
+
+
+def test_a_late_sample_sets_no_desired_value_through_a_reported_one():
+    chain = under_3(
+        "when telemetry.t > 100 then set hot = true",
+        "when telemetry.t <= 100 then set hot = false",
+        "derive desired.power = hot ? 0 : 1",
+    )
+    at(chain, 60, live(t={60: 60}))
+    assert did(at(chain, 60, live(t={30: 130}))) == [["TWIN_UPDATED"], ["VALUE_IS_LATE"]]
+    assert did(at(chain, 61, live(t={61: 60}))) == []
+    assert power(chain) == 1
+    at(chain, 62, live(t={62: 130}))
+    assert power(chain) == 0
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "derive desired.power = hot ? 0 : 1",
+        "edition 2 when hot then set desired.power = 0",
+        "edition 1 when hot then set desired.power = 0",
+    ],
+)
+def test_an_old_update_that_replaces_a_newer_one_sets_no_desired_value(rule):
+    chain = under_3()
+    adopt(chain, rule)
+    at(chain, 50, update("pump", set_("hot", False)))
+    assert did(at(chain, 60, observed(10, set_("hot", True)))) == [["VALUE_IS_LATE"]]
+    assert did(at(chain, 61, update("pump", set_("x", 1)))) == []
+    at(chain, 62, observed(62, set_("hot", True)))
+    assert power(chain) == 0
 
 
 def test_a_corrected_sample_commands_nothing():
@@ -271,6 +433,16 @@ def test_old_samples_neither_put_off_a_silence_nor_end_it():
     assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
     at(chain, 510, live(t={505: 1}))
     assert raised(at(chain, 566, TRIGGER), START_US) == [("quiet", 565, None)]
+
+
+def test_an_old_update_neither_puts_off_a_silence_nor_brings_it_forward_nor_ends_it():
+    chain = under_3("when silent(x) for 1h then raise quiet")
+    at(chain, 60, update("pump", set_("x", 1)))
+    at(chain, 90, update("pump", set_("x", 1)))
+    assert raised(at(chain, 130, observed(30, set_("x", 2)))) == []
+    assert raised(at(chain, 151, TRIGGER), START_US) == [("quiet", 150, None)]
+    assert raised(at(chain, 400, observed(200, set_("x", 3)))) == []
+    assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
 
 
 def test_an_older_program_is_refused_a_memory_with_a_debt_which_it_could_not_read():

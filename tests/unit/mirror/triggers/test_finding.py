@@ -433,3 +433,16 @@ def test_from_protocol_3_on_a_silence_counts_from_the_time_of_the_latest_sample(
     plant.run_until(300)
     assert plant.fired == [(70, "utility/rule@1", "pump")]
     assert "RULE_NOT_DUE" not in plant.outcomes()
+
+
+def test_a_command_that_is_owed_needs_one_trigger_after_a_recent_related_reading(plant):
+    plant.mirrored.upgrade(3)
+    plant.create("pump")
+    plant.write(op.create_twin("tank"), op.relate("pump", "feeds", "tank"))
+    plant.adopt("when related(feeds).telemetry.t > 0 then send stop within 5s")
+    for second, delay in ((20, 10), (40, 10), (60, 0), (80, 0)):
+        plant.run_until(second)
+        plant.write(op.record("tank", {"t": [(Timestamp(plant.now_us - delay * SECOND_US), 1.0)]}))
+    plant.run_until(300)
+    assert [each[0] for each in plant.fired] == [20, 60]
+    assert "RULE_NOT_DUE" not in plant.outcomes()

@@ -6,8 +6,9 @@ too, since the next samples, or time alone, would make it fire. So does a deadli
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client.records.twins import Twin
@@ -22,6 +23,7 @@ from twinledger.twins.rules.moments import NO_TIME, at_rest
 from twinledger.twins.rules.old_data import NEWS, Age
 from twinledger.twins.rules.operands import Failure
 from twinledger.twins.rules.progress import Run, Watch
+from twinledger.twins.rules.witnesses import Reading, find_witness
 
 SERIES: Final = "telemetry/"
 HIDDEN: Final = object()
@@ -36,11 +38,12 @@ _WAITS_US: Final = (0, *(1_000_000 << each for each in range(32)))
 class Leaf(NamedTuple):
     """A property or the latest sample of a series, with the time of its oldest cause.
 
-    A property that the write has not changed has `NO_TIME`.
+    A property that the write has not changed has `NO_TIME`. `writer` is the `when` that set it.
     """
 
     value: object
     time_us: int
+    writer: Definition | None = None
 
 
 Leaves = Mapping[str, Leaf]
@@ -128,6 +131,12 @@ class Scene:
         """Returns the time of a firing's cause. That of a superseded, corrected sample is old."""
         is_superseded = firing.is_late and firing.is_corrected
         return min(firing.time_us, self.old_before_us - 1) if is_superseded else firing.time_us
+
+
+@dataclass(slots=True)
+class _Readings:
+    read: Read
+    reading: Callable[[str], Reading | None]
 
 
 Effect = tuple["StandIn", Leaves]
@@ -289,7 +298,7 @@ class StandIn:
             return []
         left, cause_us = iter(values), self.scene.cause_us(firing)
         for action in rule.actions:
-            leaves = {path: Leaf(next(left), cause_us) for path, _ in action.assignments}
+            leaves = {path: Leaf(next(left), cause_us, rule) for path, _ in action.assignments}
             if action.kind is ActionKind.SET:
                 leaves = {
                     path: it for path, it in leaves.items() if old_data.sets(firing.age, path)
@@ -396,6 +405,43 @@ class StandIn:
             return holds(condition, self._resting(leaves), scene.now_us, scene.budget)
         return False
 
+    def age(self, binding: Binding, before: Leaves) -> Age:
+        """Returns the age of a firing at the beginning of a run that no `Watcher` has seen."""
+        if not old_data.minds_age(binding.definition, self.scene.protocol):
+            return NEWS
+        reading = self.witness(binding, before, self.leaves, begins=True)
+        return NEWS if reading is None else reading.age
+
+    def witness(
+        self, binding: Binding, before: Leaves, leaves: Leaves, *, begins: bool
+    ) -> Reading | None:
+        """Returns the reading that bears a true condition out."""
+        rule, scene = binding.definition, self.scene
+        readings = _Readings(self.reader(leaves), partial(self._reading, rule, before, leaves))
+        return find_witness(rule, readings, scene.now_us, scene.budget, begins=begins)
+
+    def _reading(
+        self, rule: Definition | None, before: Leaves, leaves: Leaves, path: str
+    ) -> Reading | None:
+        """Returns the reading at a path. In doubt it is recent, so that the rule commands."""
+        now_us = self.scene.now_us
+        if path.startswith(RELATED):
+            name, rest = related_path(path)
+            if len(targets := self.targets[name]) != 1:
+                return None
+            return targets[0]._reading(None, {}, targets[0].leaves, rest)  # noqa: SLF001 - its class
+        key = next((each for each in leaf_keys(path) if each in leaves), None)
+        if key is None:
+            return None
+        leaf, derives = leaves[key], (it.definition for it in reversed(self.bindings))
+        writer = next((it for it in derives if it.path == key), leaf.writer)
+        heard_us = 0 if leaf is self._stored.get(key) else now_us
+        # Only a rule of the second edition is sure to have the right to the writer's inputs.
+        if writer is not None and (rule is None or rule.second is None or self.is_partial):
+            return Reading(now_us, now_us)
+        is_changed = key not in before or before[key].value != leaf.value
+        return Reading(max(min(leaf.time_us, heard_us), 0), heard_us, is_changed, writer)
+
     def changed_us(self, paths: Iterable[str], before: Leaves) -> list[int]:
         """Returns the time of each value at some paths that has changed."""
         own = own_paths(paths)
@@ -460,7 +506,9 @@ class StandIn:
         elif watch.run is None and scene.chain < _CHAIN_MAX:
             watch.run = Run(cause_us, scene.now_us, scene.now_us)
             scene.chain += 1
-            apply(self.act(binding, Firing(cause_us, is_certain=truth is True), read))
+            age = self.age(binding, self.leaves) if truth is True else NEWS
+            watch.debt = old_data.debt_of(age, binding.definition)
+            apply(self.act(binding, Firing(cause_us, is_certain=truth is True, age=age), read))
             scene.chain -= 1
 
 

@@ -19,14 +19,16 @@ from twinledger.client.plans.rehearsing.stand_in import (
 )
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.change import Detail
+from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Read, dead_time_is_over, is_true
-from twinledger.twins.rules.definitions import Definition, Second
+from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import own_paths
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.twins.rules.old_data import NO_DEBT
 from twinledger.twins.rules.progress import Watch
 from twinledger.twins.rules.watching import Watcher
+from twinledger.twins.rules.witnesses import Reading
 
 
 def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
@@ -82,14 +84,20 @@ class _Turn:
         twin, rule, watch = self.twin, self.binding.definition, self.binding.watch
         read, times_us = twin.reader(twin.leaves), self._changed_us()
         try:
-            if not is_true(rule.expression, read, twin.scene.now_us, twin.scene.budget):
-                return None
+            truth = is_true(rule.expression, read, twin.scene.now_us, twin.scene.budget)
         except EvaluationError as error:
             return error
-        was_true = twin.exists and twin.holds(self.binding, self.before)
-        if not was_true and dead_time_is_over(rule.dead_time_us, watch.fired_us, max(times_us)):
-            watch.fired_us = max(times_us)
-            self.fire(min(times_us), read)
+        begins = truth and not (twin.exists and twin.holds(self.binding, self.before))
+        age: old_data.Age | None = None
+        if begins and dead_time_is_over(rule.dead_time_us, watch.fired_us, max(times_us)):
+            watch.fired_us, age = max(times_us), twin.age(self.binding, self.before)
+        elif truth and watch.debt != NO_DEBT and (reading := self.witness(False, False)):
+            age, times_us = reading.payment(watch.debt, rule), [reading.time_us]
+        elif not truth and not rule.dead_time_us:
+            watch.debt = NO_DEBT
+        if age is not None:
+            watch.debt = old_data.debt_of(age, rule)
+            self.planned.append((Firing(min(times_us), age=age), twin.values(rule, read)))
         return None
 
     def _take_second(self, second: Second) -> EvaluationError | None:
@@ -122,19 +130,9 @@ class _Turn:
         paths = self.binding.definition.expression.paths
         return min(self.twin.changed_us(paths, self.before), default=None)
 
-    def rules(self) -> list[Definition]:
-        return [each.definition for each in self.twin.bindings]
-
-    def reading_us(self, path: str, may_repeat: bool) -> int | None:
-        twin, before = self.twin, self.before
-        keys = (key for key in changed(before, twin.leaves) if is_read(key, [path]))
-        pairs = ((before.get(key), twin.leaves[key]) for key in keys)
-        news = (new for old, new in pairs if may_repeat or old is None or old.value != new.value)
-        return max((each.time_us for each in news), default=None)
-
-    def delay_us(self, path: str) -> int:
-        heard_us = (it for key, it in self.twin.heard_us.items() if is_read(key, [path]))
-        return min((self.twin.scene.now_us - each for each in heard_us), default=0)
+    def witness(self, is_past: bool, begins: bool) -> Reading | None:
+        leaves = self.before if is_past else self.twin.leaves
+        return self.twin.witness(self.binding, self.before, leaves, begins=begins)
 
     def written_us(self, is_past: bool) -> int:  # noqa: ARG002 - no rule of silence takes a turn
         return 0

@@ -1,0 +1,137 @@
+"""Loads and stores a `when`'s memory of a twin, and finds the readings that bear it out."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.execution.rules.book import ActiveRule, decode_version
+from twinledger.execution.rules.inputs import Inputs
+from twinledger.ledger import names
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.state import Overlay
+from twinledger.twins.access import Access
+from twinledger.twins.change import chained_salt
+from twinledger.twins.records import PROPERTY_FORM, TwinRecord, leaf_origin
+from twinledger.twins.rules import binding, old_data, records
+from twinledger.twins.rules.deciding import Budget
+from twinledger.twins.rules.progress import Watch, watch_key
+from twinledger.twins.rules.witnesses import Reading, find_witness
+
+_WATCH_WORK: Final = 30
+"""The cost of reading what a rule remembers, with the acceptance that it belongs to."""
+_STORE_WORK: Final = 150
+"""The cost of writing that, with its path in the state tree."""
+_WRITER_BYTES_PER_WORK: Final = 2
+_SEARCH_SHARES: Final = 8
+"""A search gets one such share of the work, or a related twin's rules could reject the write."""
+
+
+@final
+class Memory:
+    """The record of one rule and one twin.
+
+    Attributes:
+        watch: Its content, which the caller changes; None until it is loaded.
+    """
+
+    def __init__(
+        self, context: Context, budget: Budget, state: Overlay, twin: TwinRecord, rule: ActiveRule
+    ) -> None:
+        self.watch: Watch | None = None
+        self._context: Final = context
+        self._budget: Final = budget
+        self._state: Final = state
+        self._twin: Final = twin
+        self._rule: Final = rule
+        self._content: list[CanonicalValue] = []
+
+    def load(self) -> Watch:
+        """Returns its content, without the runs of another acceptance."""
+        twin, rule = self._twin, self._rule
+        self._budget.charge(_WATCH_WORK)
+        raw = self._state.get(watch_key(twin.twin_id, rule.full_name))
+        watch = self.watch = Watch() if raw is None else Watch.decode(raw)
+        self._content = watch.content()
+        position = 0 if raw is None else rule.acceptance(self._state, twin.owner)
+        if watch.acceptance != position:
+            watch.acceptance = position
+            # Nothing has watched the twin in between, or another version has.
+            if rule.name not in binding.load_followed(self._state, twin.twin_id):
+                watch.run = watch.late = None
+                watch.debt = old_data.NO_DEBT
+        return watch
+
+    def store(self) -> bool:
+        """Writes the record if its content has changed, and returns whether it has."""
+        watch, twin = self.watch, self._twin
+        if watch is None or (content := watch.content()) == self._content:
+            return False
+        self._budget.charge(_STORE_WORK)
+        key = watch_key(twin.twin_id, self._rule.full_name)
+        if content:
+            watch.acceptance = self._rule.acceptance(self._state, twin.owner)
+            salt = chained_salt(self._context, key + twin.history_head, self._state.get(key))
+            self._state.put(key, watch.encode(salt))
+        else:
+            self._state.delete(key)
+        return True
+
+
+def witness(
+    states: tuple[Overlay, Overlay],
+    twin: TwinRecord,
+    access: Access,
+    rule: ActiveRule,
+    budget: Budget,
+    *,
+    begins: bool,
+) -> Reading | None:
+    """Calls `find_witness` for the later of two states. A search that costs too much finds news."""
+    share, now_us = Budget(budget.limit // _SEARCH_SHARES), access.time_us
+    inputs = Inputs(states[1], twin, access, rule, share)
+    readings = _Readings(states[1], inputs, inputs.at(states[0]), now_us, share)
+    try:
+        reading = find_witness(rule.definition, readings, now_us, share, begins=begins)
+    except LedgerError:
+        if not share.is_spent:
+            raise
+        reading = Reading(now_us, now_us)
+    budget.charge(share.used)
+    return reading
+
+
+@final
+class _Readings:
+    """The `Readings` of a twin in a state, given also the twin before the transaction."""
+
+    def __init__(
+        self, state: Overlay, present: Inputs, earlier: Inputs, now_us: int, budget: Budget
+    ) -> None:
+        self._state: Final = state
+        self._present: Final = present
+        self._earlier: Final = earlier
+        self._now_us: Final = now_us
+        self._budget: Final = budget
+
+    def read(self, path: str) -> object:
+        return self._present.read(path)
+
+    def reading(self, path: str) -> Reading | None:
+        leaf, earlier = self._present.readable_leaf(path), self._earlier.readable_leaf(path)
+        if leaf is None:  # a deletion has no time of its own
+            return None if earlier is None else Reading(self._now_us, self._now_us)
+        origin, writer = leaf_origin(leaf.form, leaf.raw), None
+        author = origin.authors[0]
+        if names.is_rule_version(author) and (raw := self._state.get(records.version_key(author))):
+            self._budget.charge(len(raw) // _WRITER_BYTES_PER_WORK)
+            writer = decode_version(raw).definition
+        is_changed = earlier is None or earlier.encoded_value() != leaf.encoded_value()
+        heard_us = origin.block_time_us
+        reading = Reading(min(leaf.time_us(), heard_us), heard_us, is_changed, writer)
+        if leaf.form is not PROPERTY_FORM or earlier is None or reading.age_us <= old_data.OLD_US:
+            return reading
+        replaced_us = leaf_origin(earlier.form, earlier.raw).credible_time_us
+        is_stale = earlier.raw == leaf.raw
+        return reading._replace(is_superseded=replaced_us > reading.time_us, is_stale=is_stale)
