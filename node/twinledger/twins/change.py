@@ -12,6 +12,7 @@ from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
 from twinledger.twins.records import Origin, SeriesSpan, TwinRecord, encode_origin
+from twinledger.twins.series.recounts import Recount
 from twinledger.twins.tree import leaf_salt
 
 _REPLACED_BYTES: Final = 2_048
@@ -33,9 +34,22 @@ class Detail:
         values: Those values, as the series stores them.
         span: The series before the operation; None if it had no sample.
         authors: Those of a correction, which may be an approval's.
+        changed_us: The times of all changes of a correction, ascending.
+        recounts: The recounts that a correction took; first that of its own hour.
     """
 
-    __slots__ = ("authors", "kind", "name", "position", "span", "times_us", "twin_id", "values")
+    __slots__ = (
+        "authors",
+        "changed_us",
+        "kind",
+        "name",
+        "position",
+        "recounts",
+        "span",
+        "times_us",
+        "twin_id",
+        "values",
+    )
 
     def __init__(
         self,
@@ -47,8 +61,12 @@ class Detail:
         values: list[Any],
         span: SeriesSpan | None = None,
         authors: tuple[IdentityRecord, ...] = (),
+        changed_us: tuple[int, ...] = (),
+        recounts: tuple[Recount, ...] = (),
     ) -> None:
         self.authors: Final = authors
+        self.changed_us: Final = changed_us
+        self.recounts: Final = recounts
         self.span: Final = span
         self.position: Final = position
         self.kind: Final = kind

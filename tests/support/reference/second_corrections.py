@@ -131,13 +131,13 @@ def present(recount: Map, changes: list[list[Any]], time: int, value: Any) -> No
                 return
             value = new[0]
             break
-    _, samples, numbers, least, most, total, _, _, digest = decode(recount["totals"])
+    salt, samples, numbers, least, most, total, _, _, digest = decode(recount["totals"])
     if type(value) in (int, float):
         least = value if not numbers or value < least else least
         most = value if not numbers or value > most else most
         numbers, total = numbers + 1, total + float(value)
     digest = domain("sample", digest + stamp + digested(value))
-    recount["totals"] = encode([b"", samples + 1, numbers, least, most, total, 0, 0, digest])
+    recount["totals"] = encode([salt, samples + 1, numbers, least, most, total, 0, 0, digest])
     recount["earliest_us"] = min(recount["earliest_us"], time) if samples else time
     if time >= recount["latest_us"]:
         recount |= {"latest_us": time, "value": encode(value)}
@@ -192,17 +192,25 @@ class Corrections(Transaction):
         recount: Map = {"changes": hash_of(changes), "digest": bytes(32), "presented": 0}
         recount |= {"pending": b"\1" * len(changes), "totals": encode(NO_SAMPLES)}
         recount |= {"earliest_us": 0, "latest_us": 0, "value": encode(None)}
+        self.pay_for_recount(key)
+        if earlier := get(self.state, key) if m.presented else None:
+            recount = dict(earlier)
         if m.presented:
-            recount = get(self.state, key)
-            need(recount and recount["presented"] == m.presented)
+            need(earlier and recount["presented"] == m.presented)
             need(recount["changes"] == hash_of(changes))
         for batch in m.batches:
             values = [*batch.doubles, *batch.ints, *map(value_of, batch.values)]
             for time, value in zip(batch.times_us, values, strict=True):
                 present(recount, changes, time, value)
         need(recount["presented"] < totals[1] or covers(recount, totals))
-        self.put(key, recount | {"salt": self.chained_salt(key)})
+        self.put_recount(m, key, recount, earlier)
         return ["SAMPLES_RECOUNTED", m.twin_id, 0]
+
+    def pay_for_recount(self, key: str) -> None:
+        """Under version 2 the record that a recount replaces costs nothing."""
+
+    def put_recount(self, m: Any, key: str, recount: Map, earlier: Map | None) -> None:
+        self.put(key, recount | {"salt": self.chained_salt(key)})
 
     def correct_samples(self, m: Any) -> Event:
         record, path = self.twin(m, m.twin_id), f"telemetry/{m.series}"

@@ -192,9 +192,7 @@ class SecondEdition(WithRules, Binding, Corrections):
                 self.begin_fan_out(rule, firing)
         for rule in running:
             if rule.tree["kind"] == "require" and "second" in rule.tree:
-                Turn(self, rule, self.before, self.series_of(rule.twin_id)).require(
-                    self.need_mended
-                )
+                need(self.is_met(Turn(self, rule, self.before, self.series_of(rule.twin_id))))
             elif rule.tree["kind"] == "require":
                 need(self.is_true(rule, self.state))
         self.stage_5(rules)
@@ -206,9 +204,8 @@ class SecondEdition(WithRules, Binding, Corrections):
     def begin_fan_out(self, rule: Rule, firing: Firing) -> None:
         self.begun[rule.version, rule.twin_id] = firing
 
-    def need_mended(self, turn: Turn, end: Moment) -> None:
-        """Under version 2 nothing excuses a requirement that is not true at the end."""
-        raise RefusedError
+    def is_met(self, turn: Turn) -> bool:
+        return turn.is_met()
 
     def stage_1(self, twin_id: str, changed: list[str]) -> list[Rule]:
         if twin_id in changed:

@@ -1,187 +1,215 @@
 """The section "Mending a series" of protocol-3.md, once more."""
 
 import math
-from dataclasses import dataclass
-from typing import Any, Final
+from contextlib import suppress
+from itertools import pairwise
+from typing import Any, NamedTuple
 
-from tests.support.reference.second_corrections import HOUR, hour_of, month_number
-from tests.support.reference.second_definitions import paths_of
-from tests.support.reference.second_edition import TOUCHES, SecondEdition
+from tests.support.reference.second_corrections import (
+    HOUR,
+    canonical_changes,
+    digested,
+    hour_of,
+    like,
+    month_number,
+)
+from tests.support.reference.second_edition import SecondEdition
 from tests.support.reference.second_implementation import (
+    Event,
     Map,
+    RefusedError,
+    decode,
     encode,
     get,
     matches,
     need,
+    value_of,
 )
-from tests.support.reference.second_witnesses import arguments_of
-from tests.support.reference.second_rules import MISSING, Rule
-from tests.support.reference.second_turns import (
-    Moment,
-    Turn,
-    View,
-)
-
-MONOTONE: Final = ("+", "-", "*", "neg", "min", "max", "floor", "ceil", "round", "int", "double")
+from tests.support.reference.second_rules import MISSING
+from tests.support.reference.second_turns import Moment, Turn, own_paths, relationships_in
 
 
-@dataclass
-class SecondTest:
-    """That of a requirement after corrections. Its maps have an entry for each mend."""
+class Mend(NamedTuple):
+    key: str
+    twin_id: str
+    times: list[int]
+    authors: Any
+    series: Map
+    taken: list[Map]
 
-    turn: Turn
-    end: Moment
-    olds: Map
-    news: Map
-    bounds: Map
-    inners: Map
-    extremes: Map
-    replaced: set[str]
 
-    def has(self, flat: list[Any], truth: bool, present: Map, previous: Map) -> bool:
-        moment = Moment(0, {key: present[key] for key in previous}, previous, self.end.first)
-        return self.turn.ledger.evaluate(flat, View(self.turn, moment)) is truth
-
-    def passes(self, flat: list[Any], truth: bool, keys: list[str]) -> bool:
-        is_met, inners = False, self.inners
-        for at in (0, 1):
-            side = {key: self.bounds[key][at] for key in keys}
-            inner = {key: inners[key][at] for key in keys if at in inners.get(key, ())}
-            tries = [side, side | inner] if inner else [side]
-            if any(self.has(flat, truth, self.news, each) for each in tries):
-                is_met = True
-            elif self.replaced & set(keys) or self.has(flat, truth, self.olds, side):
-                return False
-        return is_met or self.has(flat, truth, self.news, {key: self.news[key] for key in keys})
-
-    def mends_of(self, flat: list[Any]) -> list[str]:
-        paths = [f"{each}/" for each in paths_of(flat)]
-        return [key for key in self.news if any(it.startswith(f"before/{key}/") for it in paths)]
-
-    def is_sure(self, flat: list[Any], truth: bool) -> bool:
-        self.turn.ledger.pay(len(self.news) * (1 + len(paths_of(flat))))
-        keys, parts = self.mends_of(flat), arguments_of(flat)
-        if not keys:
-            return self.has(flat, truth, {}, {})
-        if flat[0] == "!":
-            return self.is_sure(parts[0], not truth)
-        if flat[0] in ("&&", "||"):
-            quantifier = all if (flat[0] == "&&") == truth else any
-            return quantifier(self.is_sure(each, truth) for each in parts)
-        if flat[0] == "?:":
-            chosen = next((at for at in (1, 2) if self.is_sure(parts[0], at == 1)), None)
-            return chosen is not None and self.is_sure(parts[chosen], truth)
-        lower, upper = ({key: self.bounds[key][at] for key in keys} for at in (0, 1))
-        far = [lower | {key: it} for key in keys for it in self.extremes.get(key, ())]
-        return (
-            (lower == upper or self.is_gapless(flat, truth))
-            and self.passes(flat, truth, keys)
-            and all(
-                self.has(flat, truth, self.news, it) or not self.has(flat, truth, self.olds, it)
-                for it in far
-            )
-        )
-
-    def is_gapless(self, flat: list[Any], truth: bool) -> bool:
-        name, parts = flat[0], arguments_of(flat)
-        moving = [at for at, each in enumerate(parts) if self.mends_of(each)]
-        if name == "has" or len(moving) != 1:
-            return name == "has" and parts[0][0] == "read"
-        part = parts[moving[0]]
-        if name in ("==", "!="):
-            is_allowed = ["literal", None] in parts or truth == (name == "==")
-            return is_allowed and self.is_monotone(part)
-        lesser = int(name.startswith(">") == truth)
-        part = part[2:] if part[0] == "abs" and moving == [lesser] else part
-        return name in ("<", "<=", ">", ">=") and self.is_monotone(part)
-
-    def is_monotone(self, flat: list[Any]) -> bool:
-        parts = arguments_of(flat)
-        moving = [at for at, each in enumerate(parts) if self.mends_of(each)]
-        is_kept = flat[0] in MONOTONE or (flat[0], moving) == ("/", [0])
-        is_call = is_kept and len(moving) == 1
-        return flat[0] == "read" or (is_call and self.is_monotone(parts[moving[0]]))
+def outline_of(recount: Map) -> Any:
+    raw = decode(recount["totals"])[0]
+    return [*zip(decode(raw)[::2], decode(raw)[1::2], strict=True)] if raw else None
 
 
 class Mending(SecondEdition):
-    """Lets corrections pass that a requirement of version 2 would refuse."""
+    """Keeps outlines, and judges corrections by them."""
 
-    def correct_samples(self, m: Any) -> Any:
-        self.correctors = getattr(self, "correctors", {}) | {self.operation: self.authors}
+    def execute(self) -> list[Event]:
+        self.mends, self.taken = dict[int, Mend](), list[Map]()
+        return super().execute()
+
+    def put_recount(self, m: Any, key: str, recount: Map, earlier: Map | None) -> None:
+        samples, changes = outline_of(earlier) if earlier else [], canonical_changes(m)
+        if samples is not None:
+            waiting = [it for at, it in enumerate(changes) if not earlier or earlier["pending"][at]]
+            for batch in m.batches:
+                values = [*batch.doubles, *batch.ints, *map(value_of, batch.values)]
+                for time, value in zip(batch.times_us, values, strict=True):
+                    met = [
+                        it for it in waiting if (it[0], digested(it[1])) == (time, digested(value))
+                    ]
+                    waiting = [it for it in waiting if not met or it is not met[0]]
+                    samples += [(time, encode(it)) for it in (met[0][2:] if met else [value])]
+            samples.sort(key=lambda sample: sample[0])
+            times = [-1, *[time for time, _ in samples], math.inf]
+            raw = encode(
+                [
+                    item
+                    for at, sample in enumerate(samples)
+                    if at in (0, len(samples) - 2, len(samples) - 1)
+                    or any(times[at] <= each[0] <= times[at + 2] for each in changes)
+                    for item in sample
+                ]
+            )
+            recount["totals"] = encode([raw * (len(raw) <= 65_536), *decode(recount["totals"])[1:]])
+        super().put_recount(m, key, recount, earlier)
+
+    def pay_for_recount(self, key: str) -> None:
+        self.pay(len(self.state.get(key, b"")) // 4)
+
+    def take(self, name: str, hour: str, changes: list[list[Any]]) -> Map:
+        self.taken.append(super().take(name, hour, changes))
+        return self.taken[-1]
+
+    def correct_samples(self, m: Any) -> Event:
+        self.taken, series = [], get(self.state, f"telemetry/{m.twin_id}/{m.series}")
+        times, key = sorted(each.time_us for each in m.changes), f"telemetry/{m.series}"
+        self.mends[self.operation] = Mend(key, m.twin_id, times, self.authors, series, self.taken)
         return super().correct_samples(m)
 
-    def bounds(self, name: str, series: Map) -> list[Any]:
-        """Those of the sample before the latest; none unless they are numbers."""
-        if series["count"] == 1:
-            return [MISSING, MISSING]
-        hour = last = hour_of(series["latest_us"])
-        if get(self.state, f"totals/{name}/{hour}")[1] == 1:
-            hours = [it for it in self.below(f"totals/{name}/") if matches(HOUR, it) and it < last]
-            hour = max(it for it in hours if get(self.state, f"totals/{name}/{it}")[1])
-            self.pay(30 * (month_number(last) - month_number(hour) + 1))
-        _, samples, numbers, least, greatest, *_ = get(self.state, f"totals/{name}/{hour}")
-        return [least, greatest] if samples == numbers else []
+    def is_met(self, turn: Turn) -> bool:
+        is_met, twin_id = turn.is_met(), turn.rule.twin_id
+        at_hand = [self.mends[at] for at in self.kept if self.events[at][0] == "SAMPLES_CORRECTED"]
+        by_key = {
+            key: [it for it in at_hand if (it.twin_id, it.key) == (twin_id, key)]
+            for key in sorted(turn.active)
+            if turn.columns[key].corrected
+            and any(f"{path}/".startswith(f"before/{key}/") for path in turn.paths)
+        }
+        self.is_known = True
+        for key, mends in by_key.items():
+            for mend in mends if self.span(mends[0]) else mends[:1]:
+                need(all(self.allows(turn, key, *step) for step in self.steps(mend, mends)))
+        if is_met:
+            return True
+        recorded = {f"telemetry/{it.name}" for it in self.done if it[:2] == ("record", twin_id)}
+        need(by_key and turn.active == set(by_key) - recorded and self.is_known)
+        need(not any(self.turns_back(turn, mends[0]) for mends in by_key.values()))
+        authors, last = (
+            self.authors,
+            [it for each in by_key.values() for it in each if self.is_last(it)],
+        )
+        for mend in last:
+            self.authors = mend.authors
+            self.need_agreement(self.terms_of(turn.rule.version)["parties"])
+        self.authors = authors
+        return bool(last) or self.is_as_before(turn)
 
-    def extremes(self, name: str, series: Map) -> list[Any]:
-        if series["count"] == 1:
+    def is_as_before(self, turn: Turn) -> bool:
+        need(not relationships_in(turn.paths) & self.names(turn.rule.twin_id, "relate", "unrelate"))
+        paths = sorted(it for it in own_paths(turn.paths) if not it.startswith("telemetry/"))
+        new, old = ([self.leaf(turn.rule, state, it) for it in paths] for state in turn.states)
+        return new == old
+
+    def allows(self, turn: Turn, key: str, previous: Any, value: Any) -> bool:
+        present = {it: turn.readings[0][it] for it in turn.columns if it != key}
+        return (
+            turn.value(Moment(0, present | {key: value}, present | {key: previous}, True)) is True
+        )
+
+    def name_in(self, mend: Mend) -> str:
+        return mend.twin_id + mend.key.removeprefix("telemetry")
+
+    def span(self, mend: Mend) -> Any:
+        return get(self.state, f"telemetry/{self.name_in(mend)}")
+
+    def is_last(self, mend: Mend) -> bool:
+        return not self.span(mend) or mend.times[-1] >= self.span(mend)["latest_us"]
+
+    def filled(self, mend: Mend, form: str) -> dict[str, Any]:
+        prefix = f"totals/{self.name_in(mend)}/"
+        periods = {
+            it: get(self.state, prefix + it) for it in self.below(prefix) if matches(form, it)
+        }
+        return {period: totals for period, totals in sorted(periods.items()) if totals[1]}
+
+    def outline(self, mend: Mend, hour: str, recounts: list[Map]) -> Any:
+        digest = get(self.state, f"totals/{self.name_in(mend)}/{hour}")[8]
+        self.pay(100)
+        for each in recounts:
+            if outline_of(each) is not None and decode(each["totals"])[8] == digest:
+                self.pay(len(decode(each["totals"])[0]) // 4)
+                return outline_of(each)
+        self.is_known = False
+        return None
+
+    def beside(self, mend: Mend, mends: list[Mend], start: str, hour: str) -> list[Any]:
+        self.pay(30 * (abs(month_number(start) - month_number(hour)) + 1))
+        _, count, numbers, least, greatest, *_ = self.filled(mend, HOUR)[hour]
+        if count == numbers and least == greatest:
+            return [(-1 if hour < start else math.inf, encode(least))] * min(count, 2)
+        self.pay(100 * (len(mend.authors) + len(mends)))
+        keys = [f"recount/{self.name_in(mend)}/{hour}/#{it.identity}" for it in mend.authors]
+        stored = [get(self.state, key) for key in keys if key in self.state]
+        return self.outline(mend, hour, [it for each in mends for it in each.taken] + stored) or []
+
+    def steps(self, mend: Mend, mends: list[Mend]) -> list[Any]:
+        if not self.span(mend):
+            return [(MISSING, MISSING)]
+        own = start = hour_of(mend.times[0])
+        hours, is_last = [*self.filled(mend, HOUR)], self.is_last(mend)
+        if (samples := self.outline(mend, own, mend.taken[:1])) is None:
             return []
+        for hour in [*[it for it in hours if it < own][::-1], ""]:
+            if len(samples) > is_last and samples[0][0] < mend.times[0]:
+                break
+            more = self.beside(mend, mends, start, hour)[-2:] if hour else [(-1, b"")]
+            samples, start = more + samples, hour
+            if not more:
+                break
+        if not is_last and all(time <= mend.times[-1] for time, _ in samples):
+            samples += self.beside(mend, mends, own, min(it for it in hours if it > own))[:1]
+        return [
+            (self.as_stored(mend, one[1]), self.as_stored(mend, other[1]))
+            for at, (one, other) in enumerate(pairwise(samples))
+            if any(one[0] <= it <= other[0] for it in mend.times)
+            or (is_last and at + 2 == len(samples))
+        ]
+
+    def as_stored(self, mend: Mend, raw: bytes) -> Any:
+        if not raw:
+            return MISSING
+        value = like(mend.series["value"], decode(raw))
+        with suppress(RefusedError):
+            value = self.stored_sample(self.record_of(mend.twin_id), mend.key[10:], value)
+        return value
+
+    def turns_back(self, turn: Turn, mend: Mend) -> bool:
+        series = self.span(mend) or {"value": None}
+        old, new = mend.series["value"], series["value"]
+        if {type(old), type(new)} - {int, float} or old == new:
+            return False
         first, last = (month_number(hour_of(series[it])) for it in ("earliest_us", "latest_us"))
         self.pay(30 * (last - first + 1))
-        months = [it for it in self.below(f"totals/{name}/") if matches("[0-9]{4}-[0-9]{2}", it)]
-        totals = [get(self.state, f"totals/{name}/{it}") for it in sorted(months)]
-        numbers, value = [it for each in totals if each[2] for it in each[3:5]], series["value"]
-        pair = [min(numbers), max(numbers)] if numbers else []
-        return [it for it in pair if type(value) is bool or it != value]
-
-    def inner_numbers(self, name: str, series: Map, old: Any, pair: list[Any]) -> dict[int, Any]:
-        """Those of the bounds that have one, by side."""
-        new, hour = series["value"], hour_of(series["latest_us"])
-        if not pair and type(old) in (int, float) and type(new) in (int, float) and old != new:
-            return dict.fromkeys((0, 1), math.nextafter(new, math.inf if new > old else -math.inf))
-        if get(self.state, f"totals/{name}/{hour}")[1] == 1 or pair.count(new) != 1:
-            return {}
-        side = pair.index(new)
-        if {*map(type, pair)} == {int}:
-            return {side: pair[side] + (1, -1)[side]}
-        return {side: math.nextafter(pair[side], pair[1 - side])}
-
-    def need_mended(self, turn: Turn, end: Moment) -> None:
-        twin_id, olds, news, bounds = turn.rule.twin_id, Map(), Map(), Map()
-        replaced, inners, extremes = set[str](), Map(), Map()
-        need(turn.looks_back and any(turn.columns[each].corrected for each in turn.active))
-        for key in sorted(turn.active):
-            name, before = key.removeprefix("telemetry/"), turn.columns[key].before
-            deeds = [it for it in self.done if it[1:3] == (twin_id, name) and it[0] not in TOUCHES]
-            if not before or any(each.kind == "record" for each in deeds):
-                continue
-            self.pay(100)
-            after, pair, is_new = (
-                get(self.state, f"telemetry/{twin_id}/{name}"),
-                [MISSING] * 2,
-                False,
-            )
-            if after:
-                if all(encode(after[it]) == encode(before[it]) for it in ("latest_us", "value")):
-                    continue
-                is_new = any(it.sample and it.sample[0] == after["latest_us"] for it in deeds)
-                extremes[key] = self.extremes(f"{twin_id}/{name}", after)
-                pair = self.bounds(f"{twin_id}/{name}", after)
-                inners[key] = self.inner_numbers(f"{twin_id}/{name}", after, before["value"], pair)
-                pair = pair or [after["value"]] * 2 * (not is_new)
-            if pair:
-                olds[key], news[key] = before["value"], after["value"] if after else MISSING
-                bounds[key], replaced = pair, replaced | ({key} if is_new else set())
-        need(news)
-        test = SecondTest(turn, end, olds, news, bounds, inners, extremes, replaced)
-        flat = turn.rule.tree["expression"]
-        need(test.passes(flat, True, list(news)) and test.is_sure(flat, True))
-        self.need_parties(turn.rule, set(news))
-
-    def need_parties(self, rule: Rule, keys: set[str]) -> None:
-        authors = self.authors
-        for at in self.kept:
-            named = {(it.kind, it.twin_id, f"telemetry/{it.name}") for it in self.deeds[at]}
-            if named & {("correct", rule.twin_id, key) for key in keys}:
-                self.authors = self.correctors[at]
-                self.need_agreement(self.terms_of(rule.version)["parties"])
-        self.authors = authors
+        months = self.filled(mend, "[0-9]{4}-[0-9]{2}").values()
+        if any(it[1] != it[2] for it in months):
+            return False
+        least, greatest = min(it[3] for it in months), max(it[4] for it in months)
+        near, far = (greatest, least) if new > old else (least, greatest)
+        if far == new or not min(old, new) <= far <= max(old, new):
+            return False
+        is_whole = type(far) is int and type(new) is int
+        adjacent = far + (new > far) - (new < far) if is_whole else math.nextafter(far, new)
+        return not any(self.allows(turn, mend.key, far, it) for it in (new, near, adjacent))

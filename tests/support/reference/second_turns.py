@@ -3,8 +3,9 @@
 Nothing is skipped or kept for speed: each moment is a new view of the twin.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from tests.support.reference.second_definitions import expressions_of, name_of, paths_of
@@ -196,19 +197,19 @@ class Turn:
         is_first = not any(each.fresh for each in columns)
         return [Moment(first=is_first)] * (is_first or any(each.corrected for each in columns))
 
-    def require(self, mend: Callable[["Turn", Moment], None]) -> None:
+    def is_met(self) -> bool:
+        """Whether a requirement is true at every moment."""
         last = None
         for last in self.moments(late=True):
-            need(self.value(last) is True)
+            if self.value(last) is not True:
+                return False
         if last and self.looks_back:
             moved = {n: v for n, v in last.present.items() if not self.columns[n].corrected}
             olds = {name: self.earlier_value(name) for name in moved}
-            need(not self.active & set(moved) or self.value(Moment(0, olds, moved)) is True)
-        for moment in self.moments(late=False):
-            need(self.value(moment) is True)
-        for moment in self.ends():
-            if self.value(moment) is not True:
-                mend(self, moment)
+            if self.active & set(moved) and self.value(Moment(0, olds, moved)) is not True:
+                return False
+        rest = chain(self.moments(late=False), self.ends())
+        return all(self.value(moment) is True for moment in rest)
 
 
 class Memory:

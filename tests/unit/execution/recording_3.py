@@ -15,12 +15,13 @@ from tests.support.execution.contracts import MINUTE_US, PAST_US, ruled, samples
 from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.protocol_3 import THEM, US, after, bind, next_seal, root_of, segment
 from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
-from tests.support.execution.ruling import adopted, definition
+from tests.support.execution.ruling import adopt, adopted, definition
 from tests.support.execution.second_edition_traffic import BODIES_OF_3
 from tests.support.execution.transactions import passing
-from tests.support.ledger.wire import create, delete_rule, put_rule, relate
+from tests.support.ledger.wire import create, delete_rule, put_rule, relate, set_, update
 from tests.support.reference.comparison import append, run_second_edition
 from tests.unit.execution.recording_2 import RecordedWithWork, begun, expect
+from twinledger.client import Samples
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
 from twinledger.ledger.limits import DAY_US
@@ -131,6 +132,21 @@ def run_old_data(chain: Chain) -> None:
     expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
 
 
+def run_witnesses(chain: Chain) -> None:
+    """Old readings come through a related twin, other rules and edition 1, and recent ones pay."""
+    stop, hot = "then send stop within 5m", "derive hot = telemetry.a > 100 || telemetry.b > 100"
+    latch, power = "when telemetry.a > 100 then set on = false", "derive desired.on = on"
+    ruled(hot, latch, power, "when silent(on) for 1h then raise quiet", chain=chain, protocol=3)
+    adopt(chain, f"edition 1 when hot {stop}", "first")
+    adopt(chain, f"when related(feeds).hot {stop}", "far", 'twin "fan"')
+    expect(chain, "COMMITTED", create("fan"), relate("fan", "feeds", "pump"))
+    expect(chain, "COMMITTED", update("pump", set_("on", True)))
+    for series in ({"a": {-30: 130}, "b": {0: 20}}, {"a": {0: 130}}):
+        expect(chain, "COMMITTED", samples(start_us=chain.now_us, **series))
+        expect(chain, "COMMITTED", op.trigger_rule("utility/far", "fan"))
+    expect(chain, "COMMITTED", update("pump", set_("on", True), observed=PAST_US))
+
+
 def run_open_recall(chain: Chain) -> None:
     """A desired value is made up for while a twin is skipped, and old data does not cancel it."""
     then = "then set desired.on = false, bad = true on each includes"
@@ -150,13 +166,16 @@ def run_strict_counter(chain: Chain, order: str, step: float) -> None:
     values = [step * it for it in (100, 102, 104, 10_200)]
     expect(chain, "COMMITTED", samples(t=dict(enumerate(values))))
     hour = [(PAST_US + at * MINUTE_US, it) for at, it in enumerate(values)]
-    for new, outcome in ((103 * step, "RULE_VIOLATED"), (105 * step, "COMMITTED")):
+    for new, outcome in ((104 * step, "RULE_VIOLATED"), (105 * step, "COMMITTED")):
         expect(chain, outcome, *correcting("pump", "t", hour, SampleChange(*hour[-1], new, False)))
     hour[-1] = hour[-1][0], 105 * step
+    for new, outcome in ((104 * step, "RULE_VIOLATED"), (103 * step, "COMMITTED")):
+        expect(chain, outcome, *correcting("pump", "t", hour, SampleChange(*hour[1], new, False)))
+    hour[1] = hour[1][0], 103 * step
     expect(chain, "COMMITTED", *correcting("pump", "t", hour, SampleChange(*hour[-1], None, True)))
 
 
-def run_unsure_mends(chain: Chain) -> None:
+def run_neighbours(chain: Chain) -> None:
     """No forbidden step is made, and late readings do not turn a counter back."""
     step = "require !(has(before.telemetry.s) && before.telemetry.s == 2 && telemetry.s == 0)"
     rises = "require !has(before.telemetry.t) || telemetry.t >= before.telemetry.t"
@@ -169,6 +188,17 @@ def run_unsure_mends(chain: Chain) -> None:
     last = PAST_US + 300 * MINUTE_US, 102
     for new, outcome in ((6, "RULE_VIOLATED"), (101, "COMMITTED")):
         expect(chain, outcome, *correcting("pump", "t", [last], SampleChange(*last, new, False)))
+    expect(chain, "COMMITTED", samples(s={70: 2}))
+    later = PAST_US + 70 * MINUTE_US, 2
+    earlier = [
+        op.recount_samples(
+            "pump", "s", Samples(*zip(*hour[at : at + 2], strict=True)), presented=at
+        )
+        for at in (0, 2)
+    ]
+    for new, outcome in ((0, "RULE_VIOLATED"), (1, "COMMITTED")):
+        change = SampleChange(*later, new, False)
+        expect(chain, outcome, *earlier, *correcting("pump", "s", [later], change))
 
 
 def chains() -> Iterator[dict[str, object]]:
@@ -181,8 +211,9 @@ def chains() -> Iterator[dict[str, object]]:
         ("room for series", begun(), run_room_for_series),
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
+        ("witnesses", begun(), run_witnesses),
         ("open recall", begun(), run_open_recall),
-        ("unsure mends", begun(), run_unsure_mends),
+        ("neighbours", begun(), run_neighbours),
         ("rising ints", begun(), partial(run_strict_counter, order=">", step=1)),
         ("falling doubles", begun(), partial(run_strict_counter, order="<", step=-0.5)),
         *[
@@ -191,7 +222,7 @@ def chains() -> Iterator[dict[str, object]]:
                 founded_later(RecordedWithWork, version=3),
                 partial(run_second_edition, seed=seed, rounds=30, bodies=BODIES_OF_3),
             )
-            for seed in range(3)
+            for seed in range(6)
         ],
     ):
         run(chain)

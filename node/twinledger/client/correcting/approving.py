@@ -35,6 +35,12 @@ async def recountings_for(
                 raise
             detail = f"{error.detail}, so whoever has a copy of them must ask for approval anew"
             raise LedgerError(Code.HOUR_CHANGED, detail) from error
+    for each in recountings:
+        each.others_us = frozenset(
+            it.hour.totals.from_us
+            for it in recountings
+            if (it.hours.twin_id, it.hours.series) == (each.hours.twin_id, each.hours.series)
+        )
     return recountings
 
 

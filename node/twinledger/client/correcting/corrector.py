@@ -135,7 +135,7 @@ class SeriesCorrector:
             twin, typed, dry_run=dry_run and not refuses
         )
         if recountings and dry_run:
-            result = replace(result, simulation=await self._simulate(recountings[0]))
+            result = replace(result, simulation=await self._simulate(*recountings))
         elif recountings:
             with consenting(allow_commands=True):  # all hours were rehearsed together
                 result = replace(result, receipts=await self._submit(recountings))
@@ -327,8 +327,8 @@ class SeriesCorrector:
     def _correction(self, changes: Sequence[SampleChange]) -> Operation:
         return operations.correct_samples(self.twin_id, self.series, changes, self.reason)
 
-    async def _simulate(self, recounting: Recounting) -> Simulation | None:
-        """Simulates a correction. One that needs several transactions is tried without them."""
+    async def _simulate(self, recounting: Recounting, *others: Recounting) -> Simulation | None:
+        """Simulates the first correction. One that needs several transactions is tried alone."""
         first, *more = await recounting.transactions([self._correction(recounting.changes)])
         if more:
             await self._try_alone(recounting)
@@ -338,6 +338,8 @@ class SeriesCorrector:
                 first, self.timeout_seconds, self.writer.co_authors(self.authors)
             )
         except Rejected as rejection:
+            if others and await recounting.may_wait(rejection):
+                return await self._simulate(others[-1])
             if not recounting.halves(rejection):
                 raise
             return None
@@ -363,7 +365,7 @@ class SeriesCorrector:
             return await self.writer.commit_all(transaction, self.timeout_seconds, self.authors)
 
         done, previous, waiting = 0, None, deque(recountings)
-        receipts: list[TransactionReceipt] = []
+        receipts, may_turn = list[TransactionReceipt](), True
         while waiting:
             recounting = waiting.popleft()
             try:
@@ -377,13 +379,16 @@ class SeriesCorrector:
                 if halves := recounting.halves(error):
                     waiting.extendleft(reversed(halves))
                     continue
+                if may_turn and waiting and await recounting.may_wait(error):
+                    waiting, may_turn = deque([*reversed(waiting), recounting]), False
+                    continue
                 if done:
                     hour = hour_text(recounting.hour.totals.from_us)
                     error.detail += f" (it stopped at {hour}, after {plural(done, 'change')})"
                 raise
             if self.on_corrected is not None:
                 self.on_corrected(len(recounting.changes), recounting.receipts)
-            done, previous = done + len(recounting.changes), recounting
+            done, previous, may_turn = done + len(recounting.changes), recounting, True
             receipts += recounting.receipts
         return tuple(receipts)
 

@@ -51,6 +51,7 @@ class SeriesHours:
     Attributes:
         copy: The caller's samples, of any hours, for those whose blocks are pruned.
         times_us: The times of the samples that are to be changed.
+        is_compared: Whether the ledger judges a correction by its neighbours; None until known.
     """
 
     session: Session
@@ -59,6 +60,7 @@ class SeriesHours:
     series: str
     copy: Samples = field(default_factory=Samples)
     times_us: frozenset[int] = frozenset()
+    is_compared: bool | None = None
 
     async def read(self, hour_us: int) -> Hour:
         """Returns an hour.

@@ -1,7 +1,8 @@
 """Builds the recounts that a correction needs, and sends them with it.
 
 A small hour and its correction are one transaction. A dense one is presented in several before it.
-If samples arrive meanwhile, only those are presented afterwards.
+If samples arrive meanwhile, only those are presented afterwards. The hours next to it are
+presented too if they become an end of the series, or hold a neighbour that a rule compares.
 """
 
 import math
@@ -12,6 +13,7 @@ from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.correcting.consequences import rules_of
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
@@ -24,7 +26,11 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import names
+from twinledger.twins.rules.definitions import RuleKind
+from twinledger.twins.rules.expressions import BEFORE
 from twinledger.twins.series.corrections import Corrector, SampleChange
+from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.recounts import OUTLINES_SINCE_PROTOCOL
 
 RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
 """The rejections that another recount can remove."""
@@ -41,6 +47,7 @@ class Recounting:
         changes: The changes of the correction.
         presented: How many of the hour's samples the ledger has taken.
         receipts: Those of the transactions that took effect.
+        others_us: The hours that have recounts of their own for the same transaction.
     """
 
     hours: SeriesHours
@@ -48,6 +55,7 @@ class Recounting:
     changes: Sequence[SampleChange]
     presented: int = 0
     receipts: list[TransactionReceipt] = field(default_factory=list)
+    others_us: frozenset[int] = frozenset()
 
     @classmethod
     async def of(cls, hours: SeriesHours, changes: Sequence[SampleChange]) -> "Recounting":
@@ -63,11 +71,23 @@ class Recounting:
 
     async def operations(self) -> list[Operation]:
         """Returns the recounts that are still to be sent, in order; each fits a transaction."""
+        beside = [
+            it for hour in await self._neighbours() for it in self._parts(hour.samples, (), 0)
+        ]
         rest = self.hour.samples[self.presented :]
-        recounts = [*self._parts(rest, self.changes, self.presented)]
-        if (neighbour := await self._neighbour()) is not None:
-            recounts[:0] = self._parts(neighbour.samples, (), 0)
-        return recounts
+        return [*beside, *self._parts(rest, self.changes, self.presented)]
+
+    async def is_compared(self) -> bool:
+        """Returns whether a `require` judges the changes by their neighbours."""
+        hours, path = self.hours, f"{BEFORE}telemetry/{self.hours.series}/"
+        if hours.is_compared is None:
+            rules = (await rules_of(hours.session, hours.twin_id)).values()
+            paths = [p for it in rules if it.kind is RuleKind.REQUIRE for p in it.paths]
+            hours.is_compared = any(f"{each}/".startswith(path) for each in paths)
+            if hours.is_compared:
+                agreed = await hours.reads.consortium(None, allow_uncertified=True)
+                hours.is_compared = agreed.protocol_in_force >= OUTLINES_SINCE_PROTOCOL
+        return hours.is_compared
 
     async def transactions(self, last: Sequence[Operation]) -> list[list[Operation]]:
         """Returns the transactions that present the rest, and end in the correction."""
@@ -110,6 +130,10 @@ class Recounting:
         first = Recounting(self.hours, self.hour, changes[:middle], receipts=self.receipts)
         return [first, Recounting(self.hours, self.hour, changes[middle:])]
 
+    async def may_wait(self, error: LedgerError) -> bool:
+        """Returns whether it may pass once its neighbours are corrected, as when all are raised."""
+        return error.code is Code.RULE_VIOLATED and await self.is_compared()
+
     async def catch_up(self) -> None:
         """Reads the hour again, or raises HOUR_CHANGED if one of the samples was corrected."""
         known, self.hour = len(self.hour.corrections), await self.hours.read_again(self.hour)
@@ -143,34 +167,58 @@ class Recounting:
         for start in range(0, len(samples), length):
             yield from self._parts(samples[start : start + length], changes, presented + start)
 
-    async def _neighbour(self) -> Hour | None:
-        """Returns the hour that becomes the series' first or last, if this one is emptied."""
-        hours, totals = self.hours, self.hour.totals
-        if sum(each.withdrawn for each in self.changes) < totals.count:
-            return None
-        for series in (await hours.reads.twin(hours.twin_id, None)).series:
-            is_first, is_last = (
-                series.earliest_us >= totals.from_us,
-                series.latest_us < totals.to_us,
-            )
-            if series.name != hours.series or is_first == is_last:
-                continue
+    async def _neighbours(self) -> list[Hour]:
+        """Returns the other hours that the ledger needs, or that help it to judge."""
+        hours, totals, samples = self.hours, self.hour.totals, self.hour.samples
+        rest_us = Corrector(self.changes).apply(samples.times_us, samples.values)[0]
+        is_compared = await self.is_compared()
+        if rest_us and not is_compared:
+            return []
+        twin, neighbours = await hours.reads.twin(hours.twin_id, None), list[Hour]()
+        for series in (each for each in twin.series if each.name == hours.series):
             earlier = range(series.earliest_us, totals.from_us)
-            others = earlier if is_last else range(totals.to_us, series.latest_us + 1)
-            query = hours.reads, hours.twin_id, hours.series, others
-            async with aclosing(
-                hours_where(*query, lambda it: it.count, backwards=is_last)
-            ) as each:
-                async for nearest in each:
-                    return await self._read_neighbour(nearest.from_us)
-        return None
+            later = range(totals.to_us, series.latest_us + 1)
+            first_us, *_, last_us = sorted([each.time_us for each in self.changes] * 2)
+            before = int(all(each >= first_us for each in rest_us))
+            after = int(all(each <= last_us for each in rest_us))
+            if last_us >= series.latest_us:  # the last two samples make a step too
+                before = max(before, 2 - len(rest_us))
+            for times_us, opposite, count in ((earlier, later, before), (later, earlier, after)):
+                is_end = not rest_us and not opposite
+                for at, each in enumerate(
+                    await self._nearest(times_us, count if is_compared else is_end)
+                ):
+                    neighbours += await self._read_neighbour(each, is_end=is_end and not at)
+        return neighbours
 
-    async def _read_neighbour(self, hour_us: int) -> Hour:
+    async def _nearest(self, times_us: range, count: int) -> list[Totals]:
+        """Returns the hours that hold the next so many samples on one side."""
+        hours, nearest = self.hours, list[Totals]()
+        if count and times_us:
+            query = hours.reads, hours.twin_id, hours.series, times_us
+            backwards = times_us.start < self.hour.totals.from_us
+            async with aclosing(
+                hours_where(*query, lambda it: it.count, backwards=backwards)
+            ) as filled:
+                async for each in filled:
+                    nearest.append(each)
+                    if sum(it.count for it in nearest) >= count:
+                        break
+        return nearest
+
+    async def _read_neighbour(self, totals: Totals, *, is_end: bool) -> list[Hour]:
+        """Reads an hour that becomes an end. Any other may be left to its totals, or be pruned."""
+        is_settled = totals.count == totals.numbers and totals.min == totals.max
+        if not is_end and (is_settled or totals.from_us in self.others_us):
+            return []
         try:
-            return await self.hours.read(hour_us)
+            return [await self.hours.read(totals.from_us)]
         except LedgerError as error:
-            if error.code is Code.SAMPLES_NEEDED:
-                error.detail += "; that hour becomes an end of the series, so it is presented too"
+            if error.code is not Code.SAMPLES_NEEDED:
+                raise
+            if not is_end:
+                return []
+            error.detail += "; that hour becomes an end of the series, so it is presented too"
             raise
 
 

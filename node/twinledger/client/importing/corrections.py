@@ -3,13 +3,14 @@
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.client.importing.findings import value_text
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.exchange.records import Position
 from twinledger.ledger.canonical import Timestamp
+from twinledger.twins.series.adding import is_number
 from twinledger.twins.series.corrections import SampleChange
 
 CORRECTIONS_MAX: Final = 100_000
@@ -64,9 +65,22 @@ class PlannedCorrections:
         return tuple(text for _, text in zip(range(_EXAMPLES_MAX), texts, strict=False))
 
     def groups(self) -> Iterator[tuple[str, str, list[SampleChange]]]:
-        """Yields each twin and series with the changes of a few hours, so that memory suffices."""
+        """Yields each twin and series with the changes of a few hours, so that memory suffices.
+
+        A group waits for the next if it overtakes that one's old values, as a counter must not.
+        """
         for key, planned in self._planned.items():
             changes = (each.change for each in planned)
             hours = [[*each] for _, each in groupby(changes, lambda it: hour_of(it.time_us))]
+            waiting = list[list[SampleChange]]()
             for start in range(0, len(hours), _HOURS_PER_CALL):
-                yield *key, [it for each in hours[start : start + _HOURS_PER_CALL] for it in each]
+                end = start + _HOURS_PER_CALL
+                waiting.append([it for each in hours[start:end] for it in each])
+                if end >= len(hours) or not _overtakes(waiting[-1][-1], hours[end][0]):
+                    while waiting:
+                        yield *key, waiting.pop()
+
+
+def _overtakes(change: SampleChange, later: SampleChange) -> bool:
+    values: list[Any] = [change.old, later.old, change.new]
+    return all(map(is_number, values)) and values in (sorted(values), sorted(values, reverse=True))

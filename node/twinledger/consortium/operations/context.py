@@ -43,7 +43,7 @@ class Context:
             the authors only their names, so checks that need more must be left out.
         details: The list to which operations add what the rules after them need
             (``twins.change.Detail``). None under protocol 1, and where no rule will run.
-        protocol: The version under which the block is executed. Only rules need it.
+        protocol: The version under which the block is executed.
     """
 
     __slots__ = (

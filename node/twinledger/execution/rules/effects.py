@@ -39,7 +39,6 @@ from twinledger.twins.records import leaf_origin
 from twinledger.twins.rules import mending, old_data, records
 from twinledger.twins.rules.binding import require_signed
 from twinledger.twins.rules.deciding import (
-    CAUSES,
     NOTICE_FAILED,
     UNREADABLE,
     Budget,
@@ -348,9 +347,13 @@ class Effects:
         if second.series_paths and bound.details:
             moments.add(second, bound.arrivals(state))
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
+        advice = ""
+        if moments.is_corrected and self._context.protocol >= old_data.SINCE_PROTOCOL:
+            judge = mending.Judge(rule.name, condition, moments, self._context.time_us, self.budget)
+            time_us, advice = judge.revise(time_us, state, bound.twin, bound.details)
+            if judge.has_excused:
+                time_us = None if self._may_mend(state, bound, rule, second, judge) else NO_TIME
         if time_us is None:
-            return
-        if time_us == NO_TIME and self._is_mended(state, bound, rule, second, moments):
             return
         # Terms excuse nothing, or an owner could break one part of them to get around the rest.
         may_be_excused = earlier is not None and not rule.has_terms
@@ -368,31 +371,25 @@ class Effects:
         for name in second.relationships if self._reads_all(bound, condition.paths) else ():
             if fault := inputs.fault_of(name):
                 detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
-        raise LedgerError(Code.RULE_VIOLATED, detail)
+        raise LedgerError(Code.RULE_VIOLATED, detail + advice)
 
-    def _is_mended(
-        self, state: Overlay, bound: Bound, rule: ActiveRule, second: Second, moments: Moments
+    def _may_mend(
+        self, state: Overlay, bound: Bound, rule: ActiveRule, second: Second, judge: mending.Judge
     ) -> bool:
-        """Returns whether corrections excuse a requirement that is not true at the end.
+        """Returns whether corrections pass that only their true neighbours excuse.
 
         Raises:
             LedgerError: PARTY_MISSING. Else an owner could turn back a counter under contract.
         """
-        if self._context.protocol < old_data.SINCE_PROTOCOL or not second.reads_before:
-            return False
-        mends, details = list[mending.Mend](), list[Detail]()
-        for key in moments.active_keys if moments.is_corrected else ():
-            own = [each for each in bound.details if each.name == key and each.kind in CAUSES]
-            if (mend := mending.find_mend(state, own, self.budget)) is not None:
-                mends.append(mend)
-                details += own
-        condition, now_us = rule.definition.expression, self._context.time_us
-        if not mends or not mending.is_mended(condition, mends, moments, now_us, self.budget):
-            return False
-        for each in details:
+        for each in judge.of_latest:
             action = f"correcting the latest sample of {each.name} while {rule.name} binds it"
             require_signed(state, second.terms, each.authors, action)
-        return True
+        if judge.of_latest or is_relinked(bound, second):
+            return len(judge.of_latest) > 0
+        # No step has tested the twin as it is now, so the rest of it must be as it was.
+        inputs = self.inputs(state, bound, rule)
+        paths = tuple([it for it in second.condition_paths if it not in second.series_paths])
+        return inputs.records(paths) == inputs.at(self._before).records(paths)
 
     def _reads_all(self, bound: Bound, paths: tuple[str, ...]) -> bool:
         author, access = self._context.authors[0], bound.access

@@ -32,7 +32,12 @@ from twinledger.twins.operations.telemetry import Batch, checked_sample_size, re
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import SeriesSpan
 from twinledger.twins.series.corrections import SampleChange, correction_key, encode_correction
-from twinledger.twins.series.recounts import Recount, changes_hash, recount_key
+from twinledger.twins.series.recounts import (
+    OUTLINES_SINCE_PROTOCOL,
+    Recount,
+    changes_hash,
+    recount_key,
+)
 from twinledger.twins.series.rollup import find_totals, nearest_filled_hour, summed_again
 from twinledger.twins.series.totals import (
     CALENDAR_END_US,
@@ -49,6 +54,7 @@ from twinledger.v1 import telemetry_pb2
 _CHANGE_WORK: Final = 10
 """The cost of a change, beyond 1 for each byte of its values."""
 _RUN_WORK: Final = 20
+_RECORD_BYTES_PER_WORK: Final = 4
 _AUTHOR_WORK: Final = 100
 """The cost of looking at an author's recounts."""
 _MONTH_WORK: Final = 30
@@ -101,7 +107,9 @@ def recount(state: StateDraft, operation: RecountSamples, context: Context) -> E
         detail = f"to correct {guard.part(path)}, {author.identity} must be allowed to read it"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     key = recount_key(hour, author.identity)
-    raw, counted = state.get(key), Recount.begin(operation.changes)
+    raw, counted = state.get(key), Recount.begin(operation.changes, context.protocol)
+    if raw is not None and context.protocol >= OUTLINES_SINCE_PROTOCOL:
+        context.budget.charge(len(raw) // _RECORD_BYTES_PER_WORK)
     if operation.presented:
         earlier = None if raw is None else Recount.decode(raw)
         if earlier is None or earlier[:2] != (counted.changes, operation.presented):
@@ -183,16 +191,13 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
     if not context.rebuilding:
         model = model_of(state, twin)
         values = _new_values(operation, model, guard, span)
-        times_us = [change.time_us for change in operation.changes if not change.withdrawn]
-        if context.details is not None:
-            at, kind = context.operation_index, EventKind.SAMPLES_CORRECTED
-            detail = Detail(at, kind, twin.twin_id, path, times_us, values, span, context.authors)
-            context.details.append(detail)
         counted, before = _take_recount(state, hour, operation.changes, context)
         if span is None:
             raise LedgerError(Code.DATA_DAMAGED, f"{path} of {twin.twin_id} has only totals")
         _store_totals(state, operation, before, counted.totals, span, context)
-        span = _span_after(state, operation, span, counted, model, context)
+        taken, earlier = [counted], span
+        span = _span_after(state, operation, span, taken, model, context)
+        _note_correction(operation, values, earlier, taken, context)
         record_key = correction_key(hour, before.revisions + 1)
         fields = (operation.changes, operation.reason, twin.version + 1, origin)
         state.put(record_key, encode_correction(*fields, chained_salt(context, record_key, None)))
@@ -203,6 +208,24 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         state.delete(key)
         tallies.remove_series(state, key)
     return store_update(state, twin, context, EventKind.SAMPLES_CORRECTED)
+
+
+def _note_correction(
+    operation: CorrectSamples,
+    values: list[Any],
+    span: SeriesSpan,
+    taken: list[Recount],
+    context: Context,
+) -> None:
+    """Leaves what the rules need to know of a correction."""
+    if context.details is not None:
+        times_us = [each.time_us for each in operation.changes if not each.withdrawn]
+        changed_us = tuple(sorted([each.time_us for each in operation.changes]))
+        path = state_keys.series_leaf_key(operation.hour.series)
+        event = context.operation_index, EventKind.SAMPLES_CORRECTED, operation.twin_id, path
+        context.details.append(
+            Detail(*event, times_us, values, span, context.authors, changed_us, tuple(taken))
+        )
 
 
 def _new_values(
@@ -268,15 +291,16 @@ def _span_after(
     state: StateDraft,
     operation: CorrectSamples,
     span: SeriesSpan,
-    counted: Recount,
+    taken: list[Recount],
     model: CompiledModel | None,
     context: Context,
 ) -> SeriesSpan | None:
-    """Returns a series after the correction of one of its hours; None if no sample is left."""
-    hour, after = (
-        operation.hour,
-        span._replace(samples=span.samples - counted.presented + counted.totals.samples),
-    )
+    """Returns a series after the correction of one of its hours; None if no sample is left.
+
+    `taken` has that hour's recount, and gets those of other hours.
+    """
+    hour, counted = operation.hour, taken[0]
+    after = span._replace(samples=span.samples - counted.presented + counted.totals.samples)
     if not after.samples:
         return None
 
@@ -286,7 +310,8 @@ def _span_after(
         other = nearest_filled_hour(
             state, hour, bound_us, lambda: context.budget.charge(_MONTH_WORK)
         )
-        return _take_recount(state, other, (), context)[0].span or span
+        taken.append(_take_recount(state, other, (), context)[0])
+        return taken[-1].span or span
 
     changed_us = {change.time_us for change in operation.changes}
     if span.earliest_us in changed_us:

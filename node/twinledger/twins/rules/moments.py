@@ -234,11 +234,12 @@ class Moments:
         for column in self._columns:
             column.value = _UNSET
 
-    def suppose(self, key: str, value: object, previous: object) -> None:
-        """Outside a pass, gives a series that got samples this value and this previous one."""
+    def suppose(self, key: str, previous: object, value: object) -> None:
+        """Makes the end a moment at which one series takes this step, and the others rest."""
+        self.is_first = True
         for column in self._columns:
-            if column.key == key:
-                column.value, column.previous, column.has_moved = value, previous, True
+            column.previous, column.has_moved = previous, column.key == key
+            column.value = value if column.has_moved else self._present(column.key)
 
     @property
     def active_keys(self) -> list[str]:

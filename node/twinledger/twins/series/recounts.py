@@ -4,16 +4,20 @@ The state has only a digest of an hour's samples. A recount chains the presented
 and, beside that, as they will be. If the first chain ends in the hour's digest, the presenter has
 changed, added and left out nothing. A dense hour is presented in parts, so the progress is a record
 of the state. Each identity has its own, and so nobody can spoil another's.
+
+Under protocol 3 a recount also keeps an *outline*: the samples at and next to the changed times,
+and those at the hour's ends. Rules find the neighbours of a correction there.
 """
 
 from __future__ import annotations
 
+from bisect import bisect, bisect_left
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import MapForm, encode
-from twinledger.ledger.state import split_leaf
+from twinledger.ledger.state import decode_leaf, split_leaf
 from twinledger.twins.records import SeriesSpan
 from twinledger.twins.series.corrections import (
     Corrector,
@@ -24,6 +28,11 @@ from twinledger.twins.series.corrections import (
 from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples
 
 RECOUNTS: Final[bytes] = b"recount/"
+OUTLINES_SINCE_PROTOCOL: Final = 3
+_OUTLINE_BYTES_MAX: Final = 65_536
+
+Sample: TypeAlias = tuple[int, bytes]
+"""A time, and a value as it was signed, encoded."""
 
 _FORM: Final = MapForm(
     changes=bytes,
@@ -47,7 +56,7 @@ class Recount(NamedTuple):
         presented: The number of presented samples.
         digest: Their digest.
         pending: One byte for each change: 1 while it has not found its sample, else 0.
-        totals: Their totals and digest after the changes, without salt and versions.
+        totals: Their totals and digest after the changes, without versions.
         span: Their times and last value after the changes; None if there is no sample.
     """
 
@@ -59,10 +68,23 @@ class Recount(NamedTuple):
     span: SeriesSpan | None
 
     @classmethod
-    def begin(cls, changes: Sequence[SampleChange]) -> Recount:
+    def begin(cls, changes: Sequence[SampleChange], protocol: int) -> Recount:
         """Returns a recount without samples."""
-        pending = b"\1" * len(changes)
-        return cls(changes_hash(changes), 0, domains.ZERO_HASH, pending, _NO_SAMPLES, None)
+        totals = _NO_SAMPLES._replace(salt=encode([]) * (protocol >= OUTLINES_SINCE_PROTOCOL))
+        return cls(changes_hash(changes), 0, domains.ZERO_HASH, b"\1" * len(changes), totals, None)
+
+    @property
+    def outline(self) -> bytes:
+        """The encoded outline; empty if it has none.
+
+        It lies in the unused salt of the totals, so that programs of protocol 2 read the record.
+        """
+        return self.totals.salt
+
+    def outlined_samples(self) -> list[Sample]:
+        """Returns the samples of its outline, in the order of time."""
+        items: Any = decode_leaf(self.outline) if self.outline else []
+        return [*zip(items[::2], items[1::2], strict=True)]
 
     def continued(
         self, changes: Sequence[SampleChange], runs: Iterable[tuple[list[int], list[Any]]]
@@ -70,12 +92,18 @@ class Recount(NamedTuple):
         """Returns the recount after more runs of times and values. No time of a run steps back."""
         corrector = Corrector(changes, [at for at, waits in enumerate(self.pending) if waits])
         presented, digest, totals, span = self.presented, self.digest, self.totals, self.span
+        samples: list[tuple[int, Any]] = [
+            (time_us, decode_leaf(raw)) for time_us, raw in self.outlined_samples()
+        ]
         for run in runs:
             presented, digest = presented + len(run[0]), chain_samples(digest, *run)
             times_us, values = corrector.apply(*run)
             if times_us:
                 totals = _with_samples(totals, times_us, values)
                 span = SeriesSpan.after(span, times_us, values[-1])
+                samples += zip(times_us, values, strict=True)
+        if self.outline:
+            totals = totals._replace(salt=_encode_outline(samples, changes))
         pending = bytearray(len(changes))
         for position in corrector.pending:
             pending[position] = 1
@@ -109,6 +137,18 @@ def _with_samples(totals: PeriodRecord, times_us: list[int], values: list[Any]) 
     totals = totals._replace(samples=totals.samples + len(values), digest=digest)
     numbers = [each for each in values if type(each) is float or type(each) is int]
     return totals.with_numbers(numbers) if numbers else totals
+
+
+def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChange]) -> bytes:
+    """Returns the outline of some samples, which keep the order of recording within one time."""
+    samples = sorted(samples, key=lambda each: each[0])
+    times_us, count = [time_us for time_us, _ in samples], len(samples)
+    kept = {0, count - 2, count - 1}
+    for time_us in {each.time_us for each in changes}:
+        kept.update(range(bisect_left(times_us, time_us) - 1, bisect(times_us, time_us) + 1))
+    pairs = [samples[at] for at in sorted(kept) if 0 <= at < count]
+    raw = encode([item for time_us, value in pairs for item in (time_us, encode(value))])
+    return raw if len(raw) <= _OUTLINE_BYTES_MAX else b""
 
 
 def changes_hash(changes: Iterable[SampleChange]) -> bytes:
