@@ -26,7 +26,7 @@ _BY_PACKAGE: Final = {
     "twins.series": "adding recordings",
     "segments": "columns scans",
     "execution": "checks faults judge prepare results step transaction trees work",
-    "execution.rules": "book effects inputs rule_pass turn",
+    "execution.rules": "book effects first_edition inputs memory rule_pass turn",
 }
 MODULES: Final = frozenset(
     f"twinledger.{package}.{name}"
