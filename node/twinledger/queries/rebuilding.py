@@ -29,7 +29,7 @@ from twinledger.twins.change import encoded_origin
 from twinledger.twins.content.records import CONTENT_VERSIONS
 from twinledger.twins.models import model_of
 from twinledger.twins.models.records import COMPILED_MODELS
-from twinledger.twins.operations.corrections import CorrectSamples, stored_value
+from twinledger.twins.operations.corrections import CorrectSamples
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.parsed import ParsedOperation
 from twinledger.twins.operations.registry import read_operation
@@ -37,6 +37,7 @@ from twinledger.twins.operations.telemetry import Record
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import Origin, SeriesSpan, TwinRecord
 from twinledger.twins.rules.deciding import transaction_budget
+from twinledger.twins.series.recounts import stored_value
 from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.state_keys import series_key, twin_key
 from twinledger.twins.state_kinds import (

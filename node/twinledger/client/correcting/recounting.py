@@ -178,18 +178,21 @@ class Recounting:
         for series in (each for each in twin.series if each.name == hours.series):
             earlier = range(series.earliest_us, totals.from_us)
             later = range(totals.to_us, series.latest_us + 1)
-            first_us, *_, last_us = sorted([each.time_us for each in self.changes] * 2)
-            before = int(all(each >= first_us for each in rest_us))
-            after = int(all(each <= last_us for each in rest_us))
-            if last_us >= series.latest_us:  # the last two samples make a step too
-                before = max(before, 2 - len(rest_us))
+            before, after = self._missing(rest_us, series.latest_us) if is_compared else (0, 0)
             for times_us, opposite, count in ((earlier, later, before), (later, earlier, after)):
                 is_end = not rest_us and not opposite
-                for at, each in enumerate(
-                    await self._nearest(times_us, count if is_compared else is_end)
-                ):
+                for at, each in enumerate(await self._nearest(times_us, max(count, is_end))):
                     neighbours += await self._read_neighbour(each, is_end=is_end and not at)
         return neighbours
+
+    def _missing(self, rest_us: list[int], latest_us: int) -> tuple[int, int]:
+        """Returns how many samples before and after this hour the ledger compares."""
+        changed_us = [each.time_us for each in self.changes]
+        first_us, last_us = min(changed_us), max(changed_us)
+        before = int(all(each >= first_us for each in rest_us))
+        if last_us >= latest_us:  # it also tests the last two samples
+            return max(before, 2 - len(rest_us)), 0
+        return before, int(all(each <= last_us for each in rest_us))
 
     async def _nearest(self, times_us: range, count: int) -> list[Totals]:
         """Returns the hours that hold the next so many samples on one side."""

@@ -12,17 +12,17 @@ from typing import Any, Final
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import OperationKind, read_reason, since_protocol_2
 from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.roles import Role
-from twinledger.ledger.state import StateDraft, decode_leaf
+from twinledger.ledger.state import StateDraft
 from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
-from twinledger.twins import numbers, state_keys, tallies
+from twinledger.twins import state_keys, tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import Detail, chained_salt, encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
@@ -36,7 +36,9 @@ from twinledger.twins.series.recounts import (
     OUTLINES_SINCE_PROTOCOL,
     Recount,
     changes_hash,
+    in_type_of_series,
     recount_key,
+    stored_value,
 )
 from twinledger.twins.series.rollup import find_totals, nearest_filled_hour, summed_again
 from twinledger.twins.series.totals import (
@@ -234,7 +236,7 @@ def _new_values(
     """Returns the new values as a series stores them, or raises MODEL_VIOLATION."""
     values = [change.new for change in operation.changes if not change.withdrawn]
     if model is None or not values:
-        return values if span is None else [_typed(each, span) for each in values]
+        return values if span is None else [in_type_of_series(each, span) for each in values]
     try:
         return list(map(model.series_type(operation.hour.series).conform, values))
     except LedgerError as error:
@@ -271,8 +273,8 @@ def _store_totals(
     context: Context,
 ) -> None:
     totals = counted._replace(
-        min=_typed(counted.min, span),
-        max=_typed(counted.max, span),
+        min=in_type_of_series(counted.min, span),
+        max=in_type_of_series(counted.max, span),
         first_version=before.first_version,
         last_version=before.last_version,
         corrections=before.corrections + len(operation.changes),
@@ -321,27 +323,6 @@ def _span_after(
         value = stored_value(last.value, span, hour.series, model)
         after = after._replace(latest_us=last.latest_us, value=value)
     return after
-
-
-def stored_value(
-    signed: bytes, span: SeriesSpan, series: str, model: CompiledModel | None
-) -> bytes:
-    """Returns what a series stores if a correction makes a sample its last; both are encoded."""
-    value = _typed(decode_leaf(signed), span)
-    with suppress_codes(Code.MODEL_VIOLATION):  # it may be older than the twin's model
-        value = value if model is None else model.series_type(series).conform(value)
-    return encode(value)
-
-
-def _typed(value: Any, span: SeriesSpan) -> Any:
-    """Returns a number in the type of the series' last value, if one of that type equals it.
-
-    A digest does not tell 5 from 5.0, so the presenter could otherwise choose the type.
-    """
-    if span.ends_in_double:
-        return numbers.double_if_equal(value) if type(value) is int else value
-    is_whole = type(value) is float and value.is_integer() and INT_MIN <= value <= INT_MAX
-    return int(value) if is_whole else value
 
 
 def _read_hour(twin_id: str, series: str, time_us: int, limits: Limits) -> TotalsKey:

@@ -18,13 +18,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateView, decode_leaf
 from twinledger.twins.change import Detail
 from twinledger.twins.models import model_of
-from twinledger.twins.operations.corrections import stored_value
 from twinledger.twins.records import SeriesSpan, TwinRecord
 from twinledger.twins.rules.deciding import CAUSES, Budget, holds
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.expressions import BEFORE, Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
-from twinledger.twins.series.recounts import Recount, Sample, recount_key
+from twinledger.twins.series.recounts import Recount, Sample, recount_key, stored_value
 from twinledger.twins.series.rollup import find_totals, nearest_filled_hour
 from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 from twinledger.twins.state_keys import series_key

@@ -16,8 +16,11 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.ledger import domains
-from twinledger.ledger.canonical import MapForm, encode
+from twinledger.ledger.canonical import INT_MAX, INT_MIN, MapForm, encode
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.state import decode_leaf, split_leaf
+from twinledger.twins.models import CompiledModel
+from twinledger.twins.numbers import double_if_equal
 from twinledger.twins.records import SeriesSpan
 from twinledger.twins.series.corrections import (
     Corrector,
@@ -149,6 +152,27 @@ def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChan
     pairs = [samples[at] for at in sorted(kept) if 0 <= at < count]
     raw = encode([item for time_us, value in pairs for item in (time_us, encode(value))])
     return raw if len(raw) <= _OUTLINE_BYTES_MAX else b""
+
+
+def stored_value(
+    signed: bytes, span: SeriesSpan, series: str, model: CompiledModel | None
+) -> bytes:
+    """Returns what a series stores if a correction makes a sample its last; both are encoded."""
+    value = in_type_of_series(decode_leaf(signed), span)
+    with suppress_codes(Code.MODEL_VIOLATION):  # it may be older than the twin's model
+        value = value if model is None else model.series_type(series).conform(value)
+    return encode(value)
+
+
+def in_type_of_series(value: Any, span: SeriesSpan) -> Any:
+    """Returns a number in the type of the series' last value, if one of that type equals it.
+
+    A digest does not tell 5 from 5.0, so the presenter could otherwise choose the type.
+    """
+    if span.ends_in_double:
+        return double_if_equal(value) if type(value) is int else value
+    is_whole = type(value) is float and value.is_integer() and INT_MIN <= value <= INT_MAX
+    return int(value) if is_whole else value
 
 
 def changes_hash(changes: Iterable[SampleChange]) -> bytes:
