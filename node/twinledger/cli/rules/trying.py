@@ -21,7 +21,7 @@ from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.reading.paging import PAGE_MAX
-from twinledger.mirror.trials.answers import Trial, TrialEpisode, UncheckedStretch, Verdict
+from twinledger.mirror.trials.answers import OutcomeKind, Trial, TrialEpisode, UncheckedStretch
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import InvalidRule
@@ -29,10 +29,10 @@ from twinledger.twins.rules.printing import print_rule
 
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
-    Verdict.FIRED: "it would have fired",
-    Verdict.FAILED: "it would have failed",
-    Verdict.REJECTED: "it would have rejected the transaction",
-    Verdict.DERIVED: "it would have changed its property",
+    OutcomeKind.FIRED: "it would have fired",
+    OutcomeKind.FAILED: "it would have failed",
+    OutcomeKind.REJECTED: "it would have rejected the transaction",
+    OutcomeKind.DERIVED: "it would have changed its property",
 }
 _TOTALS: Final = {
     "when": ("fired", "time", "times"),
@@ -80,13 +80,14 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
 @click.option(
     "--each-sample",
     is_flag=True,
-    help="Replay each sample as a transaction of its own, at its own time, even if it was recorded"
-    " in a batch. That is the default for a `when` of edition 2.",
+    help="Replay each sample as a transaction of its own, even if it was recorded in a batch; under"
+    " edition 2, at its own time.",
 )
 @click.option(
     "--as-recorded",
     is_flag=True,
-    help="Go by block time, as the ledger does, even in imported history.",
+    help="Judge the transactions as the ledger does, by block time, even for a duration and in"
+    " imported history.",
 )
 @click.option(
     "--limit",

@@ -21,7 +21,6 @@ from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.expressions import RELATED
 
 _ONLY_VALUES: Final = ("record", "correct_samples", "update_twin")
-_FAILURES: Final = (State.FAILED, State.DROPOUT)
 _NOT_KNOWN: Final = (UNKNOWN, UNKNOWN)
 
 
@@ -84,7 +83,7 @@ class _Points:
 
     def __init__(self, scene: Scene, second: Second, *, has_failed: bool) -> None:
         self._scene, self._second, self._has_failed = scene, second, has_failed
-        self._late, self._fresh = (scene.samples(are_late=it) for it in (True, False))
+        self._late, self._fresh = (scene.samples(second, are_late=it) for it in (True, False))
         self._past, self._is_corrected = scene.past(), scene.is_corrected
         self._rest, self._change_us = scene.end(is_resting=True), scene.change_us()
         self._ends = [] if self._fresh and not self._is_corrected else [self._end()]
@@ -176,7 +175,8 @@ class _Points:
             doubted += [it] if it and it.is_true and (self._is_corrected or not is_near) else []
         ends = [it._replace(time_us=self._scene.now_us) for it in self._ends]
         failed = [
-            [it for it in each if it.state in _FAILURES][:1] for each in (late, self._fresh + ends)
+            [it for it in each if it.state == State.FAILED][:1]
+            for each in (late, self._fresh + ends)
         ]
         denied = [*late, *self._fresh, *ends] * self._may_be_denied
         for it in (*doubted[: 1 if self._is_corrected else None], *failed[0], *failed[1], *denied):

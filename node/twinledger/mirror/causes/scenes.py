@@ -1,19 +1,20 @@
-"""One transaction as a rule of one twin saw it, moment by moment."""
+"""One transaction as a rule of one twin saw it, through the ledger's own `Moments`."""
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, State
-from twinledger.mirror.episodes.scanner import Scanner, Unreadable
+from twinledger.mirror.episodes.scanner import Unreadable, value_in
 from twinledger.mirror.episodes.sources import SOURCES_MAX, Source, inputs_of
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.series.past_values import (
     UNKNOWN,
     PastValue,
@@ -25,11 +26,11 @@ from twinledger.mirror.reading.series.past_values import (
 from twinledger.mirror.reading.view import View
 from twinledger.twins.change import Detail
 from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.rules.deciding import Budget, time_of_cause
-from twinledger.twins.rules.definitions import Definition
+from twinledger.twins.rules.deciding import Budget, Read, as_failure, is_true, time_of_cause
+from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import HAD, RELATED, own_paths, related_path
-from twinledger.twins.rules.moments import NO_TIME, Arrivals
+from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.v1 import twin_service_pb2 as pb
 
 INPUTS_EXPLAINED: Final = 32
@@ -37,6 +38,7 @@ INPUTS_EXPLAINED: Final = 32
 _WORK_MAX: Final = 2_000_000
 """The work of all firings of one query. The ledger allows a transaction a tenth by default."""
 _SOURCE_WORK: Final = 200
+_MOMENT_WORK: Final = 10
 _NOT_KNOWN: Final = Unreadable(State.UNKNOWN, "it is too large, pruned or hidden")
 
 Values = Mapping[str, tuple[object, object]]
@@ -76,11 +78,9 @@ class Scene:
         """`position` is the transaction's height and index, and its block's time."""
         self._view, self._twin_id, self.updates, self.settled = view, twin_id, updates, settled
         self._position, self.now_us = position[:2], position[2]
-        self.rule, self.paths = rule, Condition(rule).paths
+        self.rule, self._condition = rule, Condition(rule)
+        self.paths, self._lacks_value = self._condition.paths, False
         self._keys = keys_holding(own_paths(rule.expression.paths))
-        # Only the expression is judged: the ledger measures silence and time by its own memory.
-        self._condition = Condition(Definition("", rule.scope, rule.kind, rule.expression))
-        self._condition.reads_now = False
         self.budget = view.once(Scene, lambda: Budget(_WORK_MAX))
         self._states: tuple[dict[str, object], dict[str, object]] | None = None
 
@@ -95,37 +95,29 @@ class Scene:
 
     def past(self) -> Moment | None:
         """Returns the twin before the updates; None if it did not exist."""
-        exists = self.version(self._twin_id, is_past=True) > 0
-        return self._scan(self._both()[0], [(self.now_us, {}, {})])[0] if exists else None
+        if not self.version(self._twin_id, is_past=True):
+            return None
+        return self._moment(self.now_us, at_rest(self._reader(0), self.budget))
 
     def end(self, *, is_resting: bool = False) -> Moment:
         """Returns the twin after the updates. At rest, each previous value is the present one."""
-        before, after = self._both()
-        own = {column: it for column, it in before.items() if " " not in column and not is_resting}
-        return self._scan(after, [(self.now_us, own, after)])[0]
+        moments = Moments(self._reader(1), self._reader(0), self.budget)
+        moments.is_resting = is_resting
+        return self._moment(self.now_us, moments.read)
 
-    def samples(self, *, are_late: bool) -> list[Moment]:
-        """Returns the moments of the late samples or of the others, like `rules.moments`."""
-        (before, after), steps = self._both(), defaultdict[tuple[int, int], dict[str, object]](dict)
-        first, previous = {**after}, dict[str, object]()
-        for key, arrivals in self._arrivals().items():
-            own, ties = arrivals.late if are_late else arrivals.fresh, Counter[int]()
-            if own.values and key in after and key in self._keys:
-                values = [self._as_read(key, it) for it in own.values]
-                for time_us, value in zip(own.times_us, values, strict=True):
-                    steps[time_us, ties[time_us]][key] = value
-                    ties[time_us] += 1
-                previous[key] = values[0] if are_late else before[key]
-                if not are_late:  # a new series reads as its first sample until then
-                    first[key] = values[0] if before[key] is MISSING else before[key]
-        changed = {} if are_late else {it: after[it] for it in after.keys() - previous}
-        previous |= {it: before[it] for it in changed if " " not in it}
-        ordered = []
-        for (time_us, _), new in sorted(steps.items()):
-            new, changed = changed | new, {}  # noqa: PLW2901
-            earlier = {it: previous.pop(it) for it in new if it in previous}
-            ordered.append((min(time_us, self.now_us), earlier, new))
-        return self._scan(first, ordered)
+    def samples(self, second: Second, *, are_late: bool) -> list[Moment]:
+        """Returns the ledger's moments of the late samples, or of the others."""
+        moments, result = Moments(self._reader(1), self._reader(0), self.budget), []
+        moments.add(second, self._arrivals())
+        try:
+            (moments.begin_late if are_late else moments.begin_fresh)()
+        except EvaluationError:  # the sample before them is not known
+            return [Moment(self.now_us, State.UNKNOWN, {})]
+        while (time_us := moments.next_us) != NO_TIME:
+            moments.advance()
+            result.append(self._moment(min(time_us, self.now_us), moments.read))
+            moments.is_first = False
+        return result
 
     @property
     def is_corrected(self) -> bool:
@@ -154,37 +146,44 @@ class Scene:
         written = (self._latest_us(it, is_past=False) for it in self._arrivals() if it in keys)
         return max(written, default=None)
 
-    def _scan(
-        self,
-        first: Mapping[str, object],
-        steps: Sequence[tuple[int, Mapping[str, object], Mapping[str, object]]],
-    ) -> list[Moment]:
-        """Each step has its time, previous values that are not the last ones, and new values."""
-        moments, now_us = list[Moment](), self.now_us
-
-        def read(path: str) -> object:
+    def _moment(self, time_us: int, read: Read) -> Moment:
+        def peek(path: str) -> object:
             with suppress(EvaluationError):
-                return scanner.read(path) if first else UNKNOWN
+                return read(path)
             return UNKNOWN
 
-        def look(_: Scanner) -> None:
-            paths = self.paths[:INPUTS_EXPLAINED]
-            values = {p: (read(p if p.startswith(RELATED) else HAD + p), read(p)) for p in paths}
-            state = scanner.outcome[0] if first else State.UNKNOWN
-            moments.append(Moment(time_us, state, values))
+        self.budget.charge(_MOMENT_WORK + 4 * len(self.paths))
+        paths = self.paths[:INPUTS_EXPLAINED]
+        values = {it: (peek(it if it.startswith(RELATED) else HAD + it), peek(it)) for it in paths}
+        return Moment(time_us, self._state(read) if self._both()[0] else State.UNKNOWN, values)
 
-        scanner = Scanner(self._condition, look)
-        scanner.values.update(first)
-        for time_us, previous, new in steps:  # noqa: B007 - `look` reads it
-            scanner.values.update(previous)
-            scanner.wake_us = now_us  # every moment has the block's time as `now`
-            readings = [(now_us, column, value, 1) for column, value in new.items()]
-            scanner.scan(readings, now_us, now_us + 1, now_us, END_US)
-            self.budget.charge(scanner.budget.used + 4 * len(self.paths))
-        return moments
+    def _state(self, read: Read) -> str:
+        self._lacks_value = False
+        try:
+            return (
+                State.HELD if is_true(self.rule.expression, read, self.now_us, self.budget) else ""
+            )
+        except EvaluationError:
+            return State.UNKNOWN if self._lacks_value else State.FAILED
+        except LedgerError as error:
+            as_failure(error, self.budget)
+            return State.FAILED
+
+    def _reader(self, side: int) -> Read:
+        """Returns the reader of the state before the updates with 0, and after them with 1."""
+        columns = self._both()[side]
+
+        def read(path: str) -> object:
+            value = value_in(columns, path) if columns else _NOT_KNOWN
+            if type(value) is Unreadable:
+                self._lacks_value = True
+                raise EvaluationError(value.reason)
+            return value
+
+        return read
 
     def _both(self) -> tuple[dict[str, object], dict[str, object]]:
-        """Returns the scanner's columns before and after the updates; none if not known."""
+        """Returns the columns before and after the updates; none if not known."""
         if self._states is None:
             self._states = {}, {}
             self.budget.charge(_SOURCE_WORK * len(self.paths))
@@ -222,13 +221,7 @@ class Scene:
         both = [self._value(source.twin_id, source.key, is_past=it) for it in (True, False)]
         if not is_holder:  # of a relationship or a part, it only matters that it exists
             both = [PastValue(True) if it.value is UNKNOWN and it.version else it for it in both]
-        return [self._as_read(source.key, it.value) for it in both]
-
-    def _as_read(self, key: str, value: object) -> object:
-        """To the ledger, the entries of a null sample are missing. The scanner has them null."""
-        if value is None and is_series(key) and any(f"{key}/" in it for it in self.paths):
-            return _NOT_KNOWN if key in self.paths else {}
-        return _NOT_KNOWN if value is UNKNOWN else value
+        return [_NOT_KNOWN if it.value is UNKNOWN else it.value for it in both]
 
     def _value(self, twin_id: str, key: str, *, is_past: bool) -> PastValue:
         """Returns a property or a series' latest sample. Like all that is hidden, it may miss."""

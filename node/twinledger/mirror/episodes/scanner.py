@@ -4,7 +4,7 @@ All that has one time is one moment, and a value holds until the next. Where a s
 values at one time, the condition holds if it does for any of them.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from itertools import groupby, product
 from math import prod
@@ -56,23 +56,19 @@ class Scanner:
         time_us: The last moment.
         outcome: The state and the reason since then; both empty if the condition is false.
         wake_us: When the passing of time alone may change that.
-        values: The columns' values.
-        private: The columns that count for the `basis_us` of pieces.
     """
 
     __slots__ = (
-        *("_from_us", "_peak", "_pieces", "_previous", "_ties", "_times_us", "budget", "condition"),
-        *("_unreadable", "observer", "outcome", "private", "time_us", "values", "wake_us"),
+        *("_from_us", "_peak", "_pieces", "_previous", "_private", "_ties", "_times_us"),
+        *("_unreadable", "_values", "budget", "condition", "outcome", "time_us", "wake_us"),
     )
 
-    def __init__(
-        self, condition: Condition, observer: Callable[["Scanner"], None] | None = None
-    ) -> None:
-        """`observer` is called after each moment of a period, and may `read` it."""
-        self.condition, self.observer, self.budget = condition, observer, Budget(INT_MAX)
+    def __init__(self, condition: Condition, private: Iterable[str] = ()) -> None:
+        """The `private` columns count for the `basis_us` of pieces."""
+        self.condition, self.budget = condition, Budget(INT_MAX)
         self.time_us, self.outcome, self.wake_us, self._from_us = -1, _FALSE, END_US, 0
-        self.values: dict[str, object] = {}
-        self.private: tuple[str, ...] = ()
+        self._values: dict[str, object] = {}
+        self._private = tuple(private)
         self._times_us: dict[str, int] = {}
         self._ties: dict[str, list[object]] = {}
         self._previous: dict[str, object] = {}
@@ -114,7 +110,7 @@ class Scanner:
         This is a short cut: if it returns False, nothing has changed, and `scan` must take it.
         """
         time_us, column, value, height = reading
-        values, earlier = self.values, self.values.get(column, MISSING)
+        values, earlier = self._values, self._values.get(column, MISSING)
         if (
             self.outcome is not _FALSE
             or not self.condition.is_plain
@@ -154,7 +150,7 @@ class Scanner:
 
     def _take(self, time_us: int, moment: Iterable[Reading]) -> tuple[int, bool]:
         """Changes the values. Returns the moment's height, and whether it has a sample."""
-        values, ties, greatest, has_sample = self.values, self._ties, 0, False
+        values, ties, greatest, has_sample = self._values, self._ties, 0, False
         self.time_us = time_us
         previous = self._previous = {}
         for _, column, value, height in moment:
@@ -181,9 +177,9 @@ class Scanner:
         outcome, self.wake_us = self._best_of_ties() if self._ties else self._evaluate(), END_US
         if condition.silent and outcome is _HELD:
             outcome = self._silence()
-        if (doubt := self.values.get(DOUBT)) and (outcome is not _HELD or condition.silent):
+        if (doubt := self._values.get(DOUBT)) and (outcome is not _HELD or condition.silent):
             outcome = State.UNKNOWN, str(doubt)
-        is_over = self.values.get(LIFE) is False
+        is_over = self._values.get(LIFE) is False
         self.outcome = outcome = _FALSE if is_over else outcome
         if outcome is not _FALSE or self._pieces:
             self._turn(time_us)
@@ -195,8 +191,6 @@ class Scanner:
                 piece.note_readings(1, time_us, time_us)
             if self._peak and outcome is _HELD:
                 piece.note_peak(*self._peak, time_us, height)
-        if self.observer:
-            self.observer(self)
         if self._previous and condition.reads_before:
             self.wake_us = time_us + 1  # a change lasts only for its own moment
             return
@@ -214,7 +208,7 @@ class Scanner:
                 return
             last.end_us = time_us
         if self.outcome is not _FALSE:
-            times_us = (us for it, us in self._times_us.items() if it in self.private)
+            times_us = (us for it, us in self._times_us.items() if it in self._private)
             basis_us = min(times_us, default=time_us) if self.outcome[0] in COUNTED else time_us
             self._pieces.append(Piece(time_us, END_US, *self.outcome, basis_us))
 
@@ -251,14 +245,14 @@ class Scanner:
         for choice in product(
             *(self._ties[it] for it in columns)
         ):  # the last is as `_take` left it
-            self.values.update(zip(columns, choice, strict=True))
+            self._values.update(zip(columns, choice, strict=True))
             results.append((self._evaluate(), self._peak))
         outcome, self._peak = max(results, key=lambda it: (_RANKS.index(it[0][0]), it[1] or ()))
         return outcome
 
     def _silence(self) -> _Outcome:
         keys = [key for path in self.condition.silent for key in leaf_keys(path)]
-        for value in map(self.values.get, keys):
+        for value in map(self._values.get, keys):
             if type(value) is Unreadable and value.state == State.UNKNOWN:
                 return value
         times_us = [self._times_us[it] for it in keys if it in self._times_us]
@@ -272,36 +266,54 @@ class Scanner:
 
     def read(self, path: str) -> object:
         """Returns a path of an expression at this moment, or MISSING. Raises EvaluationError."""
-        value = self.values.get(path, MISSING)
+        value = self._values.get(path, MISSING)
         if value is not MISSING and type(value) is not Unreadable:
             return value
         if path.startswith((BEFORE, HAD)):
             own = path.partition("/")[2]
-            value = self._value_at(self.values | self._previous, own, "")
+            value = self._known(self._values | self._previous, own)
             return self.read(own) if value is MISSING and path.startswith(BEFORE) else value
-        if not path.startswith(RELATED):
-            return self._value_at(self.values, path, "")
-        name, path = related_path(path)
-        prefix = f"{RELATIONSHIP_PREFIX}{name}/"
-        links = [k for k, it in self.values.items() if k.startswith(prefix) and it is not MISSING]
-        if len(links) > 1:
-            raise EvaluationError(f"the twin has more than one {name}")
-        return (
-            self._value_at(self.values, path, f" {links[0][len(prefix) :]}") if links else MISSING
-        )
+        return self._known(self._values, path)
 
-    def _value_at(self, values: Mapping[str, object], path: str, suffix: str) -> object:
-        for key in leaf_keys(path):
-            value = values.get(key + suffix, MISSING)
-            if type(value) is Unreadable:
-                self._unreadable = value
-                raise EvaluationError(value.reason)  # compiled, it can have no subclass
-            if value is None and key.startswith(SERIES_PREFIX):  # the dropout of a whole map
-                return None
-            if value is not MISSING:
-                return entry_at(value, key, path)
-        for column, value in () if path.startswith(SERIES_PREFIX) else values.items():
-            key, _, twin_id = column.partition(" ")
-            if key.startswith(f"{path}/") and twin_id == suffix[1:] and value is not MISSING:
-                raise stored_in_parts(path)
-        return MISSING
+    def _known(self, values: Mapping[str, object], path: str) -> object:
+        value = value_in(values, path, has_dropouts=True)
+        if type(value) is Unreadable:
+            self._unreadable = value
+            raise EvaluationError(value.reason)  # compiled, it can have no subclass
+        return value
+
+
+def value_in(
+    columns: Mapping[str, object], path: str, name: str = "the twin", *, has_dropouts: bool = False
+) -> object:
+    """Returns an own or related path as the ledger reads it: a value, MISSING or `Unreadable`.
+
+    Only if it `has_dropouts` are the entries of a null sample null, and not missing.
+
+    Raises:
+        EvaluationError: the ledger cannot read it either. `name` is the twin's in the reason.
+    """
+    target = ""
+    if path.startswith(RELATED):
+        relationship, path = related_path(path)
+        prefix = f"{RELATIONSHIP_PREFIX}{relationship}/"
+        links = [k for k, it in columns.items() if k.startswith(prefix) and it is not MISSING]
+        if unread := [columns[it] for it in links if type(columns[it]) is Unreadable]:
+            return unread[0]
+        if len(links) > 1:
+            raise EvaluationError(f"{name} has more than one {relationship}")
+        if not links:
+            return MISSING
+        target = links[0][len(prefix) :]
+    for key in leaf_keys(path):
+        value = columns.get(f"{key} {target}" if target else key, MISSING)
+        is_dropout = value is None and has_dropouts and key.startswith(SERIES_PREFIX)
+        if is_dropout or type(value) is Unreadable:
+            return value
+        if value is not MISSING:
+            return entry_at(value, key, path)
+    for column, value in () if path.startswith(SERIES_PREFIX) else columns.items():
+        key, _, twin_id = column.partition(" ")
+        if key.startswith(f"{path}/") and twin_id == target and value is not MISSING:
+            raise stored_in_parts(path)
+    return MISSING

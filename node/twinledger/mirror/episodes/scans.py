@@ -111,8 +111,8 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
     count = max(READINGS_MAX // sum(len(it[0].inputs.sources) or 1 for it in chosen), 1)
     loaded = readings.load(view, [it[2] for it in chosen], count)
     for (track, stale, request), (own, end_us) in zip(chosen, loaded, strict=True):
-        layer, scanner = stale.as_recorded, Scanner(track.inputs.condition)
-        scanner.private = tuple(it.column for it in track.inputs.sources if it.bound)
+        private = (it.column for it in track.inputs.sources if it.bound)
+        layer, scanner = stale.as_recorded, Scanner(track.inputs.condition, private)
         pieces, to_us = scanner.scan(own, request.from_us, end_us, now_us, WORK_MAX)
         track.note_scanned(layer, request.from_us, to_us, request.to_us)
         if to_us == END_US:

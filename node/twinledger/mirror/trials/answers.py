@@ -41,7 +41,7 @@ class RuleCheck:
     warnings: tuple[RuleProblem, ...]
 
 
-class Verdict(StrEnum):
+class OutcomeKind(StrEnum):
     """The outcome that a rule would have had after one transaction."""
 
     FIRED = "fired"
@@ -64,7 +64,7 @@ class TrialOutcome:
         related_twins: The number of twins that its action on each related twin would reach today.
     """
 
-    verdict: Verdict
+    verdict: OutcomeKind
     twin_id: str
     time_us: int
     block_time_us: int
@@ -132,7 +132,7 @@ class Trial:
         notes: What a reader should know about this replay, in sentences.
         height: The height up to which history was replayed.
         twins_by_own_times: The twins that were replayed as if each reading had been recorded at its
-            own time. The others were as recorded.
+            own time, and rightly. The others were as recorded.
         late_samples: Under a rule of the second edition, the samples of those others that were
             recorded after later ones.
         episode_count: The number of episodes, which depend on neither way of replaying.

@@ -1,365 +1,227 @@
-"""Decides the outcome of a rule at each step of one twin. It is pure.
+"""Takes one twin through its steps, and through the time between them. It is pure.
 
-The scanner of episodes holds the values and judges the condition. This adds what follows from that
-on the ledger: firings with their dead time, rejections and derived values.
+The values are as they would have been: with the rule's own changes to the twin, and without the
+transactions that it would have rejected. A `Judge` has the ledger's code decide. An `EpisodeJudge`
+fires where the episodes have lasted.
 """
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Final
 
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.state import decode_leaf
-from twinledger.ledger.values import from_wire, to_wire
-from twinledger.mirror.episodes.conditions import Condition
-from twinledger.mirror.episodes.pieces import END_US, State
-from twinledger.mirror.episodes.scanner import LIFE, Scanner, Unreadable
-from twinledger.mirror.reading.answers import is_series
-from twinledger.mirror.reading.series.past_values import UNKNOWN, keys_holding
-from twinledger.mirror.reading.sql.periods import Period
-from twinledger.mirror.trials.answers import Verdict
-from twinledger.mirror.trials.history import Work
-from twinledger.mirror.trials.report import Counts
-from twinledger.mirror.trials.steps import Step
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.rules import deciding, planning
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.scanner import DOUBT, Unreadable
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.trials.answers import OutcomeKind
+from twinledger.mirror.trials.steps import (
+    MODEL,
+    RETIRED,
+    Course,
+    Role,
+    Step,
+    Values,
+    is_own,
+    is_own_sample,
+)
+from twinledger.mirror.trials.turns import Act, Case, Turn
+from twinledger.mirror.triggers.deadlines import next_change_us
 from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
-from twinledger.twins.rules.expressions import HAD, RELATED
-from twinledger.v1.operation_pb2 import Operation
+from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING
+from twinledger.twins.rules.moments import at_rest
+from twinledger.twins.rules.watching import due_us
 
-EACH_ID: Final = "TWIN"
-"""Stands for the target in the operations of an action on each related twin."""
-_NEW_ID: Final = "x" * 12
-"""Stands for the digits in the id of a created twin, which nobody can know beforehand."""
-_MADE_TRUE: Final = "a rule's effect made its condition true, and effects fire no rule"
-
-
-class Act(NamedTuple):
-    """One time that the rule would have acted.
-
-    Attributes:
-        inputs: Each path with its previous value and that of the moment.
-        written_us: When a value that had to be silent was last written; 0 if none was.
-        each: The operations for every related twin, with `EACH_ID` as their target.
-    """
-
-    verdict: Verdict
-    time_us: int
-    step: Step
-    inputs: list[tuple[str, object, object]]
-    written_us: int
-    reason: str = ""
-    operations: Sequence[Operation] = ()
-    each: Sequence[Operation] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Subject:
-    """A twin, and what the judges of all twins share.
-
-    Attributes:
-        period: Steps outside it change the values, but have no outcomes.
-        bound_height: Before this block, the twin had a model that the rule is not for.
-        has_transactions: Whether steps of one transaction are judged together.
-        related: Returns the target of an action's relationship, or raises.
-    """
-
-    twin_id: str
-    period: Period
-    bound_height: int
-    has_transactions: bool
-    related: Callable[[str], str]
-    limits: Limits
-    counts: Counts
-    work: Work
-    add: Callable[[Act], None]
-
-
-@dataclass(slots=True)
-class _Run:
-    """A stretch in which a condition is true: since an own time, and due by the block's."""
-
-    since_us: int
-    due_us: int
-    has_acted: bool = False
+_TURN_WORK: Final = 8
+_TOO_COSTLY: Final = f"may take {MAX_STEPS:,} steps"
 
 
 class Judge:
-    """One rule and one twin. `derived` is what the property of a `derive` is at first."""
+    """Gives a rule a turn after each step, and triggers it whenever a mirror would."""
 
-    def __init__(self, condition: Condition, subject: Subject, derived: object = MISSING) -> None:
-        self._condition, self._rule, self._subject = condition, condition.rule, subject
-        self._counts, self._derived = subject.counts, derived
-        second = self._rule.second
-        self._is_timed = bool(second and second.is_timed and self._rule.kind is RuleKind.WHEN)
-        # On the ledger, a deadline comes before a write at the same time.
-        self._looks_first = self._is_timed and condition.reads_now and subject.has_transactions
-        self._silent, self._keys = {*keys_holding(condition.silent)}, keys_holding(condition.paths)
-        self._scanner, self._step = Scanner(condition, self._look), Step(0, 0)
-        self._run: _Run | None = None
-        self._fired_us: int | None = None
-        self._written_us = 0
-        self._is_failing = self._has_failed = self._is_cause = False
-        self._effects: list[tuple[int, str, object]] = []
-        self._transaction: object = None
-        self._times_us: dict[str, int] = {}
-        self._replaced: dict[str, tuple[object, int]] = {}
-        self._rejected: set[object] = set()
+    def __init__(
+        self, case: Case, models: frozenset[str] | None, add: Callable[[Act], None]
+    ) -> None:
+        """The rule binds the twin while it has one of the `models`; with None, always."""
+        self._case, self._models, self._add = case, models, add
+        self._rule = case.condition.rule
+        self._values, self._now_us, self._was_bound = Values(), 0, False
+        self._rejected: set[tuple[int, str]] = set()
 
-    def follow(self, steps: Iterable[Step], end_us: int) -> int | None:
-        """Judges steps, and the time until an end. Returns where the work ran out, if it did."""
-        for step in steps:
-            self._wait(step.now_us)
-            if self._looks_first and self._scanner.wake_us <= step.now_us:
-                self._scan(Step(step.now_us, step.now_us))
-            if self._subject.work.is_spent:
-                return self._step.time_us
+    def follow(self, course: Course) -> int | None:
+        """Judges a course. If the work ran out, returns the last time that was judged, or 0."""
+        reached_us, work = 0, self._case.work
+        for step in course.earlier:
+            self._values = self._values.after(step.writes, step.now_us)[0]
+        self._is_bound(self._values)
+        if course.begin_us is not None:
+            self._trigger(course.begin_us)
+        for step in course.steps:
+            self._wait(step.now_us - 1, step)
+            if work.is_spent:
+                return reached_us
+            self._now_us = step.now_us
             self._judge(step)
-        self._wait(end_us + 1)
-        return self._step.time_us if self._subject.work.is_spent else None
+            reached_us = step.time_us
+        self._wait(course.end_us, None)
+        return reached_us if course.is_cut or work.is_spent else None
 
-    def _wait(self, until_us: int) -> None:
-        """Takes the moments at which nothing is written, as a mirror's triggers would."""
-        while self._rule.kind is RuleKind.WHEN:
-            run, wake_us = self._run, self._scanner.wake_us
-            is_held = self._scanner.outcome[0] == State.HELD  # else it knows when a silence is due
-            due_us = run.due_us if run and is_held and not run.has_acted else END_US
-            time_us = min(wake_us, max(due_us, self._scanner.time_us + 1))
-            # What only a change made true is over before the next step, however near that is.
-            is_resting = self._condition.reads_before and bool(self._step.values)
-            if (time_us >= until_us and not is_resting) or self._subject.work.is_spent:
+    def _wait(self, until_us: int, _following: Step | None) -> None:
+        """Lets time pass without any change."""
+        case, second = self._case, self._rule.second
+        while second and second.is_timed and self._now_us < until_us and not case.work.is_spent:
+            if not ((run := case.watch.run) or case.condition.reads_now):
                 return
-            time_us = min(time_us, due_us, until_us)
-            self._scan(Step(time_us, time_us))
+            turn = Turn(case, self._values, Step(self._now_us, self._now_us))
+            next_us = (run and due_us(second, run, turn.written_us(False))) or END_US
+            next_us = max(next_us, self._now_us + 1)
+            if case.condition.reads_now:
+                read, horizon_us = at_rest(turn.read, turn.budget), until_us + 1 - self._now_us
+                change_us = next_change_us(
+                    self._rule.expression, read, self._now_us, turn.budget, horizon_us, 1
+                )
+                next_us = min(next_us, change_us)
+                case.work.left -= turn.budget.used
+            if next_us > until_us or turn.unknown or not self._is_bound(self._values):
+                return
+            self._trigger(next_us)
+
+    def _trigger(self, now_us: int) -> None:
+        self._now_us = now_us
+        if self._rule.second and self._rule.second.is_timed:
+            self._take(Step(now_us, now_us), self._decide)
 
     def _judge(self, step: Step) -> None:
-        update, subject = step.update, self._subject
-        transaction = update[:2] if update and subject.has_transactions else object()
-        is_cause = bool(update and not update.is_effect and update.height >= subject.bound_height)
-        is_cause = is_cause and self._is_in_period(step.time_us)
-        if transaction != self._transaction:
-            self._transaction, self._replaced, self._has_failed = transaction, {}, False
-            self._counts.replayed += is_cause and not self._is_rejected()
-        if self._is_rejected():
-            return
-        if (run := self._run) and not run.has_acted and self._has_lasted(run, step):
-            self._step = step
-            self._fire(run)  # with the values that have held until now
-        self._scan(step, is_cause=is_cause)
-
-    def _has_lasted(self, run: _Run, step: Step) -> bool:
-        """Returns whether a run fires before a step is taken."""
-        if self._silent:  # a reading that is just in time leaves no episode
-            return self._subject.has_transactions and step.now_us >= run.due_us
-        duration_us = self._condition.duration_us
-        is_measured = step.is_read or not self._subject.has_transactions
-        return is_measured and 0 < duration_us <= step.time_us - run.since_us
-
-    def _scan(self, step: Step, *, is_cause: bool = False) -> None:
-        scanner, readings = self._scanner, []
-        time_us = max(step.now_us, scanner.time_us + 1, 0)  # steps may share a time
-        for own_us, column, value in step.values:
-            old, old_us = scanner.values.get(column, MISSING), self._times_us.get(column, -1)
-            if is_series(column) and own_us < old_us:  # the latest sample stays, with its time
-                step = step._replace(time_us=min(max(step.time_us, old_us), step.now_us))
-                continue
-            self._replaced.setdefault(column, (old, old_us))
-            self._times_us[column] = own_us
-            self._written_us = step.now_us if column in self._silent else self._written_us
-            is_double = type(value) is int and type(old) is float and is_series(column)
-            new: Any = value
-            readings.append((time_us, column, double_if_equal(new) if is_double else new, 1))
-        self._step, self._is_cause, scanner.wake_us = step, is_cause, time_us
-        scanner.scan(readings, time_us, time_us + 1, time_us, self._subject.work.left)
-        self._subject.work.left -= scanner.budget.used
-        for column, earlier in self._replaced.items() if self._is_rejected() else ():
-            if " " not in column:
-                scanner.values[column], self._times_us[column] = earlier
-        if effects := self._effects:
-            self._effects, update = [], step.update and step.update._replace(is_effect=True)
-            self._wait(step.now_us)
-            self._scan(Step(step.now_us, step.time_us, effects, update))
-
-    def _is_rejected(self) -> bool:
-        return self._transaction in self._rejected
-
-    def _look(self, scanner: Scanner) -> None:
-        """Decides at one moment."""
-        (state, reason), counts = scanner.outcome, self._counts
-        if self._is_cause:
-            absent = [it for it in self._condition.paths if it not in counts.valued]
-            counts.valued.update(it for it in absent if self._peek(it) is not MISSING)
-        is_in_period = self._is_in_period(self._step.time_us)
-        is_costly = state == State.FAILED and scanner.budget.used > MAX_STEPS
-        if (self._is_cause and state == State.UNKNOWN) or (is_costly and is_in_period):
-            counts.unchecked.add(reason)
-        if self._rule.kind is RuleKind.WHEN:
-            self._when(state, reason, is_costly=is_costly)
-        elif not self._is_cause or state == State.UNKNOWN:
-            return
-        elif is_costly:
-            self._reject(reason)
-        elif self._rule.kind is RuleKind.DERIVE:
-            self._derive()
-        elif state != State.HELD:
-            self._reject()
-
-    def _when(self, state: str, reason: str, *, is_costly: bool) -> None:
-        step, run, duration_us = self._step, self._run, self._condition.duration_us
-        was_failing, self._is_failing = self._is_failing, state in (State.FAILED, State.DROPOUT)
-        if state not in (State.HELD, State.ARMED):
-            self._run = None
-            if is_costly and self._is_cause and self._rule.second is None:
-                self._reject(reason)
-            elif self._is_failing and (self._is_cause or (self._is_timed and not was_failing)):
-                self._fail(reason)
-            return
-        if run is None or any(it[1] in self._silent for it in step.values):
-            run = self._run = self._begin()
-        elif not self._is_timed:
-            self._counts.stayed_true += self._is_cause
-        elif step.is_read and not self._silent and step.time_us > run.since_us:
-            run.due_us = min(run.due_us, step.now_us + run.since_us + duration_us - step.time_us)
-        is_due = step.now_us >= run.due_us and not (duration_us and step.values)
-        if not run.has_acted and state == State.HELD and is_due:
-            self._fire(run)
-
-    def _begin(self) -> _Run:
-        step, second = self._step, self._rule.second
-        is_effect = bool(step.update and step.update.is_effect)
-        if is_effect and second and (second.reads_before or not second.is_timed):
-            self._has_failed = False
-            self._fail(_MADE_TRUE)
-            return _Run(step.time_us, step.now_us, has_acted=True)
-        if not self._is_timed:
-            return _Run(step.time_us, step.now_us, has_acted=not self._is_cause)
-        # It is as if the rule had been accepted when the period began.
-        first_us = self._subject.period.from_us
-        since_us = step.time_us if step.is_read and not self._silent else step.now_us
-        due_us = max(step.now_us, first_us) + self._condition.duration_us
-        return _Run(max(since_us, first_us), due_us)
-
-    def _fire(self, run: _Run) -> None:
-        rule, counts, read = self._rule, self._counts, self._scanner.read
-        time_us, run.has_acted = run.since_us + self._condition.duration_us, True
-        if not self._is_in_period(time_us):
-            return
-        last_us = self._fired_us
-        if last_us is not None and rule.second is not None:
-            last_us = time_us - abs(time_us - last_us)
-        if not deciding.dead_time_is_over(rule.dead_time_us, last_us, time_us):
-            counts.in_dead_time += 1
-            counts.held_back.append((self._subject.twin_id, time_us))
-            return
-        cause, each = self._cause(time_us), []
-        try:
-            operations = planning.plan_actions(
-                rule, cause, read, self._subject.related, lambda _: f"{rule.name}-{_NEW_ID}"
-            )
-            if (action := rule.fan_out) is not None:
-                values = [decode_leaf(it) for it in planning.plan_values(action, cause, read)]
-                each = planning.plan_action(action, EACH_ID, cause, [*map(to_wire, values)])
-            self._apply(operations, cause)
-        except (EvaluationError, LedgerError) as error:
-            if not (isinstance(error, EvaluationError) and self._is_unreadable(error)):
-                self._refuse(error, time_us)
-                return
-            counts.unchecked.add(error.reason)
-            operations = []
-        finally:
-            self._subject.work.left -= cause.budget.used
-        self._fired_us = time_us
-        self._add(Verdict.FIRED, time_us, "", operations, each)
-
-    def _derive(self) -> None:
-        rule, cause, reason = self._rule, self._cause(self._step.time_us), ""
-        value: Any = MISSING
-        old: Any = self._derived
-        try:
-            try:
-                value = cause.budget.evaluate(
-                    rule.expression, self._scanner.read, self._step.now_us
-                )
-            except EvaluationError as error:
-                reason = "" if error.missing else error.reason
-            operations = [planning.plan_derive(rule, value, cause)]
-            if type(value) is int and type(old) is float:
-                value = double_if_equal(value)
-            are_known = MISSING not in (value, old) and old is not UNKNOWN
-            if value is old or (are_known and encode(value) == encode(old)):
-                operations = []
-            self._apply(operations, cause)
-        except LedgerError as error:
-            self._refuse(error, cause.time_us)
-            return
-        finally:
-            self._subject.work.left -= cause.budget.used
-        self._derived = value
-        if reason or operations:
-            verdict = Verdict.FAILED if reason else Verdict.DERIVED
-            self._add(verdict, cause.time_us, reason, operations)
-
-    def _apply(self, operations: Sequence[Operation], cause: planning.Cause) -> None:
-        """Makes the rule's changes to its own inputs the next moment; raises on a malformed one."""
-        for operation in operations:
-            cause.budget.charge(operation.ByteSize())
-            read_operation(operation, cause.limits)
-        self._effects += [
-            (cause.time_us, path_of(it), MISSING if it.delete else from_wire(it.set, cause.limits))
-            for operation in operations
-            if operation.update_twin.twin_id == cause.twin_id
-            for it in operation.update_twin.changes
-            if path_of(it) in self._keys
-        ]
-
-    def _refuse(self, error: EvaluationError | LedgerError, time_us: int) -> None:
-        if isinstance(error, EvaluationError):
-            self._add(Verdict.FAILED, time_us, error.reason)
-        elif error.code is Code.RULE_TOO_COSTLY and self._is_cause:
-            self._reject(error.summary)
+        second, own = self._rule.second, [it.column for it in step.writes if is_own(it.column)]
+        links = [it for it in own if it.startswith(RELATIONSHIP_PREFIX)]
+        if second is None:  # it judges a transaction as a whole
+            is_judged = step.is_written and self._case.includes(step.time_us)
+            new = (it.column for it in step.writes if it.role is Role.WRITTEN)
+            samples = [*filter(is_own_sample, new)] * is_judged
+            self._case.counts.unseen += len(samples) - len({*samples})
+            self._take(step, self._decide if is_judged else None)
+        elif step.is_written or len(links) == len(own) > 0:
+            self._take(self._still_to_judge(step), self._decide)
         else:
-            self._add(Verdict.FAILED, time_us, error.summary)
+            self._take(step, self._after_effects if len(own) > len(links) else None)
+            self._trigger(step.now_us)
 
-    def _fail(self, reason: str) -> None:
-        """The ledger records one failure of a condition for a transaction."""
-        if not (self._has_failed and self._step.update) and self._is_in_period(self._step.time_us):
-            self._add(Verdict.FAILED, self._step.time_us, reason)
-            self._has_failed = True
+    def _still_to_judge(self, step: Step) -> Step:
+        """Returns a step without the samples that a `require` need not see.
 
-    def _reject(self, reason: str = "") -> None:
-        self._add(Verdict.REJECTED, self._step.time_us, reason)
-        if LIFE not in self._replaced:  # without the twin, no later step could be judged
-            self._rejected.add(self._transaction)
+        A violation before the period would hide later ones, and a rejected sample is not corrected.
+        """
+        if self._rule.kind is not RuleKind.REQUIRE:
+            return step
+        earlier, rest = [], []
+        for it in step.writes:
+            if it.role is not Role.WRITTEN:
+                rest += [it] * (it[:2] not in self._rejected)
+            elif not is_own_sample(it.column) or self._case.includes(it.time_us):
+                rest.append(it)
+            elif it.time_us < self._case.period.from_us:
+                earlier.append(it)
+        self._values = self._values.after(earlier, step.now_us)[0]
+        return step._replace(writes=rest)
 
-    def _add(self, verdict: Verdict, time_us: int, reason: str, *planned: Any) -> None:
-        inputs = [
-            (it, self._peek(it if it.startswith(RELATED) else HAD + it), self._peek(it))
-            for it in self._condition.paths
-        ]
-        self._subject.work.left -= len(inputs)
-        self._subject.add(
-            Act(verdict, time_us, self._step, inputs, self._written_us, reason, *planned)
-        )
+    def _decide(self, turn: Turn) -> None:
+        if self._rule.kind is RuleKind.REQUIRE:
+            turn.require()
+        elif self._rule.kind is RuleKind.DERIVE:
+            turn.derive()
+        elif self._rule.second is None:
+            turn.first_when()
+        else:
+            turn.when(self._rule.second)
 
-    def _peek(self, path: str) -> object:
+    def _after_effects(self, turn: Turn) -> None:
+        if self._rule.second and self._rule.kind is RuleKind.WHEN:
+            turn.after_effects(self._rule.second)
+
+    def _take(self, step: Step, decide: Callable[[Turn], None] | None) -> None:
+        """Changes the values, has the rule decide, and applies what follows from that."""
+        case, before = self._case, self._values
+        turn = Turn(case, before, step)
+        self._values = turn.after
+        case.work.left -= _TURN_WORK + len(before.columns) // 4
+        if decide is None or not self._is_bound(turn.after):
+            return
+        self._count(turn)
         try:
-            return self._scanner.read(path)
-        except EvaluationError as error:
-            return UNKNOWN if self._is_unreadable(error) else MISSING
+            decide(turn)
+        except LedgerError as error:  # only RULE_TOO_COSTLY comes so far
+            turn.reject(error)
+            case.counts.unchecked.add(error.detail)
+        case.work.left -= turn.budget.used
+        if turn.unknown:
+            case.counts.unchecked.add(turn.unknown)
+            return
+        for act in turn.acts:
+            self._report(act)
+        is_rejected = any(it.kind is OutcomeKind.REJECTED for it in turn.acts)
+        if is_rejected and before.get(MODEL) is not MISSING:  # else no later step could be judged
+            related = [it for it in step.writes if not is_own(it.column)]
+            self._values = before.after(related, step.now_us)[0]
+            self._rejected.update(it[:2] for it in step.writes if it.role is Role.WRITTEN)
+            return
+        for effects in turn.effects:
+            self._take(step._replace(writes=effects, is_written=False), self._after_effects)
 
-    def _is_unreadable(self, error: EvaluationError) -> bool:
-        values = self._scanner.values.values()
-        return any(type(it) is Unreadable and it.reason == error.reason for it in values)
+    def _report(self, act: Act) -> None:
+        if self._case.includes(act.time_us) or self._rule.second is None:
+            self._add(act)
+            if _TOO_COSTLY in act.reason:
+                self._case.counts.unchecked.add(act.reason)
 
-    def _cause(self, time_us: int) -> planning.Cause:
-        subject = self._subject
-        budget = deciding.transaction_budget(subject.limits)
-        return planning.Cause(subject.twin_id, time_us, self._step.now_us, subject.limits, budget)
+    def _count(self, turn: Turn) -> None:
+        case, step = self._case, turn.step
+        if step.is_written:
+            times_us = (step.time_us, *(it.time_us for it in step.writes if is_own(it.column)))
+            case.counts.replayed += any(map(case.includes, times_us))
+        if doubt := turn.after.columns.get(DOUBT):
+            case.counts.unchecked.add(str(doubt))
+        for path in case.condition.paths:
+            if path not in case.counts.valued and turn.peek(turn.read, path) is not MISSING:
+                case.counts.valued.add(path)
 
-    def _is_in_period(self, time_us: int) -> bool:
-        return self._subject.period.from_us <= time_us < self._subject.period.to_us
+    def _is_bound(self, values: Values) -> bool:
+        """Returns whether the rule binds the twin. One with terms outlasts a migration."""
+        model, second = values.get(MODEL), self._rule.second
+        is_in_scope = model is not MISSING and (self._models is None or model in self._models)
+        if type(model) is Unreadable:
+            self._case.counts.unchecked.add(model.reason)
+        self._was_bound = is_in_scope or bool(self._was_bound and second and second.terms.binds)
+        return self._was_bound and values.get(RETIRED) is not True
+
+
+class EpisodeJudge(Judge):
+    """Fires a `when` with a duration in each episode that lasts so long. The steps give values."""
+
+    def __init__(self, case: Case, episodes: Iterable[Episode], add: Callable[[Act], None]) -> None:
+        super().__init__(case, None, add)
+        # It is as if the rule had been accepted when the period began.
+        from_us, duration_us = case.period.from_us, case.condition.duration_us
+        held = (it for it in episodes if it.state == State.HELD)
+        spans = ((max(it.start_us, from_us) + duration_us, it.to_us) for it in held)
+        self._due_us = deque(time_us for time_us, end_us in spans if time_us <= end_us)
+        self._last = Step(0, 0)
+
+    def _wait(self, until_us: int, following: Step | None) -> None:
+        while self._due_us and self._due_us[0] <= (following.now_us if following else until_us):
+            step = self._cause(self._due_us.popleft(), following)
+            if not self._case.work.is_spent:
+                self._take(step, lambda it: it.fire_unless_dead(it.step.time_us))
+        self._last = following if following and following.update else self._last
+
+    def _cause(self, time_us: int, following: Step | None) -> Step:
+        """Names the next reading's transaction if that came before a trigger could."""
+        last, update = self._last, following and following.update
+        if not (update and last.update) or self._case.condition.silent:
+            return Step(time_us, time_us)
+        is_first = update.block_time_us - last.update.block_time_us <= time_us - last.time_us
+        return Step(time_us, time_us, (), update if is_first else None)
+
+    def _trigger(self, now_us: int) -> None:
+        """Does nothing: the episodes know what time alone does."""
+
+    def _decide(self, turn: Turn) -> None:
+        turn.is_true(turn.step.time_us)  # for its failures

@@ -15,32 +15,32 @@ from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.database import schema
 from twinledger.mirror.episodes import terms
 from twinledger.mirror.episodes.conditions import Condition
-from twinledger.mirror.episodes.pieces import END_US
-from twinledger.mirror.episodes.sources import Inputs, Source, history_of, inputs_of
+from twinledger.mirror.episodes.pieces import END_US, Episode
+from twinledger.mirror.episodes.sources import Inputs, Source, inputs_of
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series.corrections import count_in
-from twinledger.mirror.reading.series.past_values import keys_holding, value_at
+from twinledger.mirror.reading.series.past_values import keys_holding, value_at, version_before
 from twinledger.mirror.reading.series.samples import span_in
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.trials import history
+from twinledger.mirror.trials import history, own_times, transactions
 from twinledger.mirror.trials.answers import Trial, TrialOutcome
 from twinledger.mirror.trials.checking import checked
 from twinledger.mirror.trials.history import QUERY_WORK, Work
-from twinledger.mirror.trials.judging import EACH_ID, Act, Judge, Subject
+from twinledger.mirror.trials.judging import EpisodeJudge, Judge
 from twinledger.mirror.trials.report import Report, sentence
-from twinledger.mirror.trials.steps import Step, Steps
+from twinledger.mirror.trials.steps import Course
+from twinledger.mirror.trials.turns import EACH_ID, Act, Case
 from twinledger.proofs.wording.phrases import moment
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind
-from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.rules.records import split_version_name
@@ -75,11 +75,12 @@ def try_rule(
         since_us: The beginning, by the own times of samples and devices, else by block times.
         until_us: The end by the same clock, which is excluded.
         twin_id: If given, only this one of the rule's twins.
-        each_sample: Whether each reading is replayed as if it had been recorded by itself, at its
-            own time. A `when` of the second edition always is, unless `as_recorded`.
+        each_sample: Whether the samples of a batch are replayed one by one; under a rule of the
+            second edition, as if each had been recorded at its own time.
         limit: The most outcomes to list, and the most episodes.
         member: The member with whose rights the rule would act, if not the reader's.
-        as_recorded: Whether transactions are replayed by block time, even in imported history.
+        as_recorded: Whether the transactions are replayed as the ledger would judge them, even for
+            a rule with a duration, and in imported history.
         version: The rule's name on the ledger, if it has one. Its numbers have the units of then.
 
     Raises:
@@ -188,27 +189,33 @@ class _Replay:
         report.private += bool(private)
         report.lacking += bool(gaps.of_fleet(view, private, period))
         report.closed_to_rule += not self._rule_reads(twin_id, inputs)
-        if self._rule.kind is RuleKind.WHEN:
-            self._add_episodes(twin_id, inputs)
-        steps = Steps(view, twin_id, inputs, period, self._work)
-        by_own_times = bool(private) or self._goes_by_own_times(steps)
-        is_raw = self._as_recorded and self._rule.second is not None
-        ordered = steps.by_own_times() if by_own_times else steps.as_recorded(is_raw=is_raw)
-        corrections = sum(count_in(view, it.twin_id, it.key, period) for it in inputs.sources)
-        report.corrections += 0 if is_raw else corrections
-        report.ignored_corrections += corrections if is_raw else 0
-        report.by_own_times += by_own_times
-        report.unseen_samples += steps.unseen if self._rule.second is None else 0
-        report.late_samples += steps.late
-        ordered = [it for it in ordered if it.now_us <= inputs.end_us]
-        judge = self._judge(twin_id, ordered, steps.end_us, by_own_times=by_own_times)
-        reached_us = judge.follow(
-            ordered, min(steps.end_us, view.visibility.time_us, inputs.end_us)
-        )
-        if reached_us is not None or steps.end_us < period.to_us:
-            reached_us = steps.end_us - 1 if reached_us is None else reached_us
+        episodes = self._add_episodes(twin_id, inputs) if self._rule.kind is RuleKind.WHEN else []
+        if inputs.doubt_us == END_US:  # it has no sources
+            report.counts.unchecked.add(inputs.doubt)
+            return
+        by_own_times = bool(private) or self._goes_by_own_times(inputs)
+        course = self._course(twin_id, inputs, by_own_times=by_own_times)
+        case, add = self._case(twin_id, inputs, course), partial(self._add_act, twin_id)
+        if by_own_times and self._goes_by_episodes():
+            report.by_episodes += 1
+            reached_us = EpisodeJudge(case, episodes, add).follow(course)
+        else:
+            reached_us = Judge(case, None if by_own_times else self._models, add).follow(course)
+        if reached_us is not None:
             after = f", after {moment(reached_us)}" if reached_us > period.from_us else ""
             report.cut_at = f"in {twin_id}{after}"
+
+    def _course(self, twin_id: str, inputs: Inputs, *, by_own_times: bool) -> Course:
+        view, report, period = self._view, self._report, self._period
+        is_raw = not by_own_times and (self._as_recorded or self._rule.second is not None)
+        for it in () if is_raw else inputs.sources:
+            report.corrections += count_in(view, it.twin_id, it.key, period)
+        if by_own_times:
+            report.by_own_times += 1
+            return own_times.course(view, twin_id, inputs, period, self._work)
+        report.other_units += any(it.eras for it in inputs.sources)
+        course = transactions.course(view, twin_id, inputs, period, self._work, is_raw=is_raw)
+        return transactions.by_sample(course) if report.each_sample else course
 
     def _is_private(self, series: Bound) -> bool:
         """Returns whether a bound series has more in the period than public samples."""
@@ -229,14 +236,25 @@ class _Replay:
             for it, path in wanted
         )
 
-    def _goes_by_own_times(self, steps: Steps) -> bool:
-        """The first edition, a `require` and a `derive` are about transactions."""
-        if self._report.each_sample or self._as_recorded or self._rule.second is None:
-            return self._report.each_sample
-        needs_clock = self._condition.reads_now or bool(self._related)
-        return self._rule.kind is RuleKind.WHEN or (needs_clock and steps.is_imported())
+    def _goes_by_own_times(self, inputs: Inputs) -> bool:
+        """Transactions can mislead about a duration, and hide the clock of imported history."""
+        second = self._rule.second
+        if second is None or self._as_recorded:
+            return False
+        if self._report.each_sample or second.duration_us:
+            return True
+        needs_clock = self._condition.reads_now or bool(second.relationships)
+        return needs_clock and own_times.is_imported(self._view, inputs, self._period.from_us)
 
-    def _add_episodes(self, twin_id: str, inputs: Inputs) -> None:
+    def _goes_by_episodes(self) -> bool:
+        """The episodes know nothing of what the rule would have done to its own condition."""
+        own = {
+            path for it in self._rule.actions if not it.relationship for path, _ in it.assignments
+        }
+        is_apart = own.isdisjoint(keys_holding(self._condition.paths))
+        return is_apart and self._condition.duration_us > 0 and not self._report.each_sample
+
+    def _add_episodes(self, twin_id: str, inputs: Inputs) -> list[Episode]:
         """They get half of the work, and only the condition's inputs: others would be readings."""
         condition, share = self._condition, Work(self._work.left // 2, self._work.deadline_s)
         if {*self._paths} != {*condition.paths}:
@@ -249,22 +267,21 @@ class _Replay:
         key = related_path(path)[1] if path.startswith(RELATED) else path
         unit = next((it.unit for it in inputs.sources if it.key == key), "")
         self._report.add_episodes(twin_id, unit, every, self._period)
+        return every
 
-    def _judge(self, twin_id: str, steps: list[Step], end_us: int, *, by_own_times: bool) -> Judge:
-        view, path, from_us = self._view, self._rule.path, self._period.from_us
-        models = () if by_own_times or self._models is None else history_of(view, twin_id, "model")
-        heights = (it[1] for it in models if it[2] in (self._models or ()))
-        subject = Subject(
-            *(twin_id, Period(from_us, end_us), next(heights, 0), not by_own_times),
-            *(cache(partial(_only_target, view, twin_id)), self._limits, self._report.counts),
-            *(self._work, partial(self._add_act, twin_id)),
+    def _case(self, twin_id: str, inputs: Inputs, course: Course) -> Case:
+        view, path, report = self._view, self._rule.path, self._report
+        case = Case(
+            *(self._condition, twin_id, {it.column for it in inputs.sources}, self._period),
+            *(cache(partial(_only_target, view, twin_id)), self._limits, report.protocol),
+            *(report.counts, self._work),
         )
-        derived: object = MISSING
         if path and view.visibility.reads(TwinId(twin_id), path):
-            updates = (it.update for it in steps if it.update and it.time_us >= from_us)
-            version = min((it.version for it in updates), default=0)
-            derived = value_at(view, twin_id, path, max(version - 1, 0)).value
-        return Judge(self._condition, subject, derived)
+            first = min((it.update[:2] for it in course.steps if it.update), default=(0, 0))
+            case.derived = value_at(
+                view, twin_id, path, version_before(view, twin_id, *first)
+            ).value
+        return case
 
     def _add_act(self, twin_id: str, act: Act) -> None:
         report = self._report
@@ -294,7 +311,7 @@ class _Replay:
             position = {"height": update.height, "transaction_index": update.transaction_index}
             transaction_id = view.scalar(query.filter_by(**position)) or ""
         return TrialOutcome(
-            verdict=act.verdict,
+            verdict=act.kind,
             twin_id=twin_id,
             time_us=act.time_us,
             block_time_us=update.block_time_us if update else act.step.now_us,

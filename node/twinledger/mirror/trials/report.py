@@ -31,6 +31,8 @@ class Counts:
     Attributes:
         held_back: The twins and times of the last few firings that fell into the dead time.
         stayed_true: How often the condition of a `when` was true, and had been so before.
+        unseen: The samples that a rule of the first edition never read.
+        late: Those that came after later ones, under a rule of the second edition.
         valued: The paths that had a value after some transaction.
         unchecked: Why some steps or stretches could not be judged.
     """
@@ -39,6 +41,8 @@ class Counts:
     in_dead_time: int = 0
     held_back: deque[tuple[str, int]] = field(default_factory=lambda: deque(maxlen=_NAMED_MAX))
     stayed_true: int = 0
+    unseen: int = 0
+    late: int = 0
     valued: set[str] = field(default_factory=set)
     unchecked: set[str] = field(default_factory=set)
 
@@ -52,7 +56,9 @@ class Report:
         limit: The length of each list.
         episodes: The first of them, by whether they have lasted.
         totals: The twins whose episodes add up to the duration of `in total`, and when they do.
-        corrections: Those that the replay takes. It leaves out the `ignored_corrections`.
+        by_episodes: The twins among `by_own_times` whose episodes decide when the rule fires.
+        corrections: Those that the replay takes as if the samples had been right from the start.
+        other_units: The twins that were replayed as recorded, and whose units have changed.
         hidden: The twins whose inputs the reader may not read.
         closed_to_rule: Those whose inputs the rule could not read.
         private: Those with a private input, which were replayed as if the ledger could see it.
@@ -77,12 +83,11 @@ class Report:
     totals: list[tuple[str, int]] = field(default_factory=list)
     twins: int = 0
     by_own_times: int = 0
+    by_episodes: int = 0
     count: int = 0
     failures: int = 0
-    unseen_samples: int = 0
-    late_samples: int = 0
     corrections: int = 0
-    ignored_corrections: int = 0
+    other_units: int = 0
     hidden: int = 0
     closed_to_rule: int = 0
     private: int = 0
@@ -123,7 +128,7 @@ class Report:
             each_sample=self.each_sample,
             twins=self.twins,
             replayed=self.counts.replayed,
-            unseen_samples=self.unseen_samples,
+            unseen_samples=self.counts.unseen,
             in_dead_time=self.counts.in_dead_time,
             count=self.count,
             failures=self.failures,
@@ -132,7 +137,7 @@ class Report:
             notes=(*self.remarks(), *self.gaps()),
             height=height,
             twins_by_own_times=self.by_own_times,
-            late_samples=self.late_samples,
+            late_samples=self.counts.late,
             episode_count=self.episode_counts.total(),
             lasting_episodes=self.episode_counts[True],
             episodes=tuple(sorted(episodes, key=attrgetter("twin_id", "start_us"))),
@@ -143,8 +148,9 @@ class Report:
     def remarks(self) -> Iterator[str]:
         """Yields the sentences that say what was replayed, and how."""
         replayed, twins = self.counts.replayed, plural(self.twins, "twin")
-        how = "each sample as if it had been recorded by itself, at its own time"
-        how = how if self.by_own_times or self.each_sample else "as recorded"
+        how = "each sample as a transaction of its own" if self.each_sample else "as recorded"
+        if self.by_own_times:
+            how = "each reading as if it had been recorded at its own time"
         if 0 < self.by_own_times < self.twins:
             how = f"{self.by_own_times:,} with {how}, and the others as recorded"
         yield f"Replayed {plural(replayed, 'transaction')} of {twins}, {how}."
@@ -156,10 +162,10 @@ class Report:
                 "The ledger cannot see private samples, so there this rule would NOT act on those"
                 f" of {plural(self.private, 'twin')}. The replay takes them as public.{alarms}"
             )
-        if self.unseen_samples:
+        if self.counts.unseen:
             yield (
-                "A rule of the first edition reads only a series' latest sample, so it would never"
-                f" have seen {plural(self.unseen_samples, 'sample')}. Each can be replayed by"
+                "A rule of the first edition reads only the latest sample of a batch, so it would"
+                f" never have seen {plural(self.counts.unseen, 'sample')}. Each can be replayed by"
                 " itself."
             )
         if self.corrections:
@@ -167,9 +173,11 @@ class Report:
                 f"The samples include {plural(self.corrections, 'correction')}. The replay takes"
                 " each as if it had been recorded right, and leaves out those that were withdrawn."
             )
-        if self.ignored_corrections:
-            ignored = plural(self.ignored_corrections, "correction")
-            yield f"The replay leaves out {ignored}, which the ledger would have judged too."
+        if self.other_units:
+            yield (
+                f"An input of {plural(self.other_units, 'twin')} has had another unit than the"
+                " rule's. Like the ledger, a replay as recorded converts none."
+            )
         if (second := self.condition.rule.second) is not None and self.twins:
             yield from self._clocks(second)
             yield from self._assumptions(second)
@@ -191,6 +199,11 @@ class Report:
     def _clocks(self, second: Second) -> Iterator[str]:
         reads_now = self.condition.reads_now
         measured = " and ".join(["silence"] * bool(second.silent) + ["`now`"] * reads_now)
+        if self.by_episodes:
+            yield (
+                "It fires in each episode that is long enough. Late, corrected or null samples can"
+                " make the ledger decide otherwise: replay them as recorded to see that."
+            )
         if measured and self.by_own_times:
             yield (
                 f"Clock: the readings' own times, which show {measured} in imported history. The"
@@ -202,10 +215,10 @@ class Report:
             yield f"Clock{others}: block time, by which the ledger measures {measured}."
         if self.by_own_times and not all(map(is_sampled, self.condition.paths)):
             yield "Readings that are older than their twin get the first value of each property."
-        if self.late_samples:
+        if self.counts.late:
             yield (
-                f"{plural(self.late_samples, 'sample was', 'samples were')} recorded after later"
-                " ones. The replay puts those among the others, but the ledger judges them apart."
+                f"{plural(self.counts.late, 'sample was', 'samples were')} recorded after later"
+                " ones. The ledger judges those apart from the samples around them."
             )
 
     def _assumptions(self, second: Second) -> Iterator[str]:
@@ -217,8 +230,6 @@ class Report:
             )
         if self.protocol >= old_data.SINCE_PROTOCOL and any(map(old_data.commands, rule.actions)):
             yield "For old samples, the ledger leaves out the commands and desired values."
-        if self.protocol >= old_data.SINCE_PROTOCOL and second.silent and not self.by_own_times:
-            yield "An old sample ends a silence in this replay, but not on the ledger."
         if rule.kind is RuleKind.DERIVE and second.terms.binds:
             yield "It assumes that no later rule derives the same property, which makes this fail."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:

@@ -382,4 +382,7 @@ def test_a_sample_that_is_corrected_under_a_later_model_keeps_its_unit_and_is_re
         assert (change.unit, words.split()) == ("metre", ["2", "m", "→", "2,147,483,648", "m"])
         rule = 'rule high for twin "tank" require telemetry.level < 9'
         trial = ledger.ask(replaying.try_rule, rule, since_us=0)
+        assert 2**31 in [each.inputs[0].after for each in trial.outcomes]
+        assert any("another unit" in each for each in trial.notes)
+        trial = ledger.ask(replaying.try_rule, rule, since_us=0, each_sample=True)
         assert 2**31 * 100 in [each.inputs[0].after for each in trial.outcomes]  # in its unit

@@ -10,6 +10,8 @@ from tests.support.mirror.episodes import WARM, Watched, at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
+from twinledger.mirror.episodes import readings
+from twinledger.mirror.reading.series import past_values
 from twinledger.mirror.trials import history
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.twins.access_rules import Permission
@@ -70,8 +72,38 @@ def test_late_samples_and_corrections_count_at_their_own_times(world):
     world.change(10, 12.0, 2.0)
     trial, recorded = tried(world), tried(world, as_recorded=True)
     assert (minutes_of(trial), trial.episode_count, trial.lasting_episodes) == ([70], 4, 0)
-    assert (minutes_of(recorded), recorded.late_samples) == ([15], 7)
-    assert recorded.episodes == trial.episodes
+    assert (recorded.late_samples, recorded.episodes) == (7, trial.episodes)
+
+
+def test_a_duration_fires_by_its_episodes_unless_the_ledger_is_asked(world):
+    """Late blips fire on the ledger, and dropouts keep it from firing."""
+    world.send([(0, 5.0), (10, 5.0), (20, 5.0), (30, 9.0), (35, None), (38, 9.0), (41, 5.0)])
+    world.send([(9, 9.0), (19, 9.0)])
+
+    def fired(body=WARM, **options):
+        outcomes = tried(world, body, **options).outcomes
+        return [
+            ((it.time_us - at(0)) // MINUTE_US, it.height)
+            for it in outcomes
+            if it.verdict == "fired"
+        ]
+
+    assert (fired(), fired(each_sample=True)) == ([(40, world.height - 1)], [])
+    assert fired(as_recorded=True) == [(19, world.height)]
+    rare = tried(world, "when heat > 8 for 1m at most once in 15m then raise warm")
+    assert (minutes_of(rare), rare.failures, rare.in_dead_time) == ([10, 31, 35], 1, 1)
+    once = "when heat > 8 && !has(seen) for 1m then set seen = true"
+    assert [minute for minute, _ in fired(once)] == [10]
+
+
+def test_as_recorded_a_requirement_judges_a_correction_as_a_transaction(world):
+    world.send([(0, 1.0), (5, 2.0), (10, 30.0)])
+    world.change(5, 2.0, 40.0)
+    trial = tried(world, "require !has(heat) || heat < 35")
+    assert ([it.height for it in trial.outcomes], trial.complete) == ([world.height], True)
+    world.change(10, 30.0, 3.0)  # it might mend the counter
+    counter = tried(world, "require !has(before.heat) || heat >= before.heat")
+    assert (counter.complete, "mends its series" in counter.notes[-1]) == (False, True)
 
 
 def test_a_short_list_has_the_episodes_that_lasted_and_all_count_for_a_total(world):
@@ -89,7 +121,7 @@ def test_a_rule_that_is_accepted_is_not_hidden_by_its_own_effects(world):
     body = "when telemetry.heat > 8 && !has(seen) then set seen = true"
     world.adopt(body)
     world.send(SPELLS)
-    assert minutes_of(tried(world, body)) == [5]
+    assert minutes_of(tried(world, body, each_sample=True)) == [5]
 
 
 @pytest.mark.slow
@@ -112,6 +144,18 @@ def test_a_rule_that_is_too_costly_is_not_checked(world):
     trial = tried(world, "when v.exists(a, v.exists(b, a + b < 0)) then raise odd")
     assert (trial.complete, trial.episodes, trial.failures) == (False, (), 1)
     assert "steps" in trial.not_checked[0].reason
+
+
+@pytest.mark.parametrize("option", ["as_recorded", "each_sample"])
+def test_a_sample_that_is_too_large_to_replay_is_not_checked(world, monkeypatch, option):
+    world.send([(0, "a" * 40)])
+    world.send([(5, "b")])
+    monkeypatch.setattr(past_values, "_decoded", lambda *_: past_values.UNKNOWN)
+    monkeypatch.setattr(readings, "_JSON", "CASE WHEN length(json) > 20 THEN '' ELSE json END")
+    trial = tried(
+        world, "require size(heat) == size(before.heat)", at(1), until_us=at(6), **{option: True}
+    )
+    assert (trial.count, trial.complete, "too large" in trial.notes[-1]) == (0, False, True)
 
 
 def test_a_map_that_the_reader_may_not_read_is_not_taken_for_absent(world):

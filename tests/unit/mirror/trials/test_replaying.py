@@ -174,7 +174,7 @@ def test_a_trial_says_why_a_rule_was_quiet(mirrored, condition, reason):
     assert [reason in each for each in trial.notes[2:]] == [True]
 
 
-@pytest.mark.parametrize(("work", "at"), [(8_000, "before b"), (5_540, "in a")])
+@pytest.mark.parametrize(("work", "at"), [(8_000, "before b"), (5_300, "in a")])
 def test_a_trial_says_where_its_work_ran_out(mirrored, monkeypatch, work, at):
     monkeypatch.setattr(replaying, "WORK_MAX", work)
     trial = tried(mirrored, COLD, each_sample=True)
@@ -238,7 +238,7 @@ def test_the_machine_would_have_had_two_work_orders(tmp_path, per_operation):
             else:
                 machine.append(*map(machine.chain.sign, records))
         trial = tried(machine, COLD, PAST_US, each_sample=per_operation > 1)
-    assert (trial.complete, trial.replayed) == (True, 22_695 + (per_operation == 1))  # creation
+    assert (trial.complete, trial.replayed) == (True, 22_695 + 1)  # and the creation
     times = [datetime.fromtimestamp(each.time_us / 1e6, UTC) for each in trial.outcomes]
     assert [f"{each:%F}" for each in times] == ["2013-12-16", "2014-02-08"]
 

@@ -1,4 +1,4 @@
-"""A trial of a rule of the second edition says what the ledger does with samples in order."""
+"""A trial of a rule of the second edition says what the ledger then does, by either clock."""
 
 import random
 from collections import Counter
@@ -25,16 +25,19 @@ from twinledger.v1.model_pb2 import Model
 MINUTE_US = 60 * SECOND_US
 TICK_US = 10 * SECOND_US
 BEGIN_US = START_US // HOUR_US * HOUR_US + 2 * HOUR_US
+READINGS = [*map(float, range(10))] * 2 + [None]
 GUEST = "maker/guest"
 WHENS = {
-    "dip": "when telemetry.heat < 3 then raise e(telemetry.heat)",
-    "rare": "when telemetry.heat < 3 at most once in 1m then raise e(telemetry.heat)",
     "rows": "when telemetry.heat > telemetry.flow + 3 then raise e(telemetry.flow)",
+    "rare": "when telemetry.heat < 3 at most once in 1m then raise e(telemetry.heat)",
     "jump": "when telemetry.heat > before.telemetry.heat + 4 then raise e(before.telemetry.heat)",
     "drop": "when level < before.level then raise e(level)",
     "long": "when telemetry.heat > 3 for 20s then raise e",
+    "slow": "when telemetry.heat > 1 for 15s at most once in 90s then raise e",
     "high": "when level > 3 for 30s then raise e(level)",
     "mute": "when silent(telemetry.heat) for 40s then raise e(telemetry.heat)",
+    "idle": "when silent(level) for 50s then raise e",
+    "first": "edition 1 when telemetry.heat < 4 at most once in 30s then raise e",
     "both": "when silent(telemetry.flow) && level > 2 for 30s then raise e",
     "due": "when now >= timestamp(due) then raise e(due)",
     "over": "when telemetry.heat > related(feeds).limit then raise e(related(feeds).limit)",
@@ -51,6 +54,10 @@ REQUIRES = (
 )
 
 
+def with_edition(body):
+    return body if body.startswith("edition") else f"edition 2 {body}"
+
+
 def tried(world, body, since_us=0, *, now_us=0, by="utility/admin", scope="", **options):
     scope = scope or f'model "{MODEL}"'
     text = f"rule rule for {scope} {body}"
@@ -59,21 +66,33 @@ def tried(world, body, since_us=0, *, now_us=0, by="utility/admin", scope="", **
         return try_rule(view, text, since_us=since_us, **{"limit": 1_000, **options})
 
 
-def traffic(world, rng, *, is_late):
-    """Returns one transaction: batches, rows, late samples, updates or relinking."""
+def traffic(world, rng, *, corrects):
+    """Returns one transaction: batches, rows, dropouts, late samples, corrections or updates."""
     now_us, twin_id, number = world.chain.now_us + TICK_US, rng.choice("ab"), rng.random()
 
     def recorded(*series, back_us=0):
         times_us = [now_us - back_us - n * TICK_US // 2 for n in range(rng.randint(1, 3))][::-1]
-        samples = {it: [(at, float(rng.randint(0, 9))) for at in times_us] for it in series}
+        samples = {it: [(at, rng.choice(READINGS)) for at in times_us] for it in series}
+        for name, new in samples.items():
+            world.samples[twin_id, name] += new
         return op.record(twin_id, samples)
 
-    if number < 0.4:
+    if number < 0.36:
         return [recorded(*rng.choice([["heat"], ["flow"], ["heat", "flow"]]))]
-    if number < 0.5 and is_late:
+    if number < 0.48:
         return [recorded("heat", back_us=rng.randint(2, 9) * TICK_US)]
+    if number < 0.58 and corrects and len(world.samples[twin_id, "heat"]) > 1:
+        time_us, old = rng.choice(world.samples[twin_id, "heat"][-4:])
+        new = ((old or 0.0) + rng.randint(1, 9)) % 10
+        return world.correction(
+            twin_id, "heat", SampleChange(time_us, old, new, rng.random() < 0.3)
+        )
     if number < 0.75:
-        update = op.update_twin(twin_id, set={"level": rng.randint(0, 8)})
+        update = op.update_twin(
+            twin_id,
+            set={"level": rng.randint(0, 8)},
+            observed_at=now_us - rng.choice((1, 1, 3, 9)) * TICK_US,
+        )
         return [update, recorded("heat")] if rng.random() < 0.3 else [update]
     if number < 0.82:
         due = (now_us + rng.randint(-1, 5) * TICK_US) // SECOND_US
@@ -83,17 +102,19 @@ def traffic(world, rng, *, is_late):
     return [limit if number < 0.92 else link]
 
 
-def played(world, seed, rules, *, is_late=False):
+def played(world, seed, rules, *, corrects=True):
     """Plays a transaction every ten seconds and triggers every five; returns results by block."""
+    if seed % 2 == 0:
+        world.upgrade(3)
     world.run(op.create_twin("other"), *(it for each in rules for it in adopted(each)))
     targets = [op.create_twin(each, set={"limit": 5}) for each in "xy"]
     twins = [op.create_twin(each, model=MODEL, set={"level": 2}) for each in "ab"]
     world.run(*targets, *twins, op.relate("a", "feeds", "x"), time_us=BEGIN_US)
-    timed = [each for each in rules if read_definition(each).second.is_timed]
-    triggers = [op.trigger_rule(f"utility/{each.name}", it) for each in timed for it in "ab"]
+    timed = [each for each in rules if (it := read_definition(each).second) and it.is_timed]
+    triggers = [op.trigger_rule(f"utility/{each.name}", twin) for each in timed for twin in "ab"]
     rng, chain, results = random.Random(seed), world.chain, []
     for _ in range(70):
-        for wanted in ([triggers], [traffic(world, rng, is_late=is_late), triggers]):
+        for wanted in ([triggers], [traffic(world, rng, corrects=corrects), triggers]):
             signed = [chain.sign(*each, expires_in_us=TICK_US) for each in wanted if each]
             results.append(chain.append(*signed, time_us=chain.now_us + TICK_US // 2))
     return results
@@ -104,9 +125,9 @@ SEEDS = [0, *(pytest.param(n, marks=pytest.mark.full) for n in range(1, 6))]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_trial_has_the_firings_of_a_ledger_whose_mirrors_trigger_on_time(seed, tmp_path):
+def test_as_recorded_a_trial_has_the_firings_of_a_ledger_that_is_triggered_on_time(seed, tmp_path):
     with Correcting(tmp_path / "ruled.sqlite") as ruled:
-        rules = [definition(f"edition 2 {body}", name) for name, body in WHENS.items()]
+        rules = [definition(with_edition(body), name) for name, body in WHENS.items()]
         results = [it for each in played(ruled, seed, rules) for it in each]
         real = {name: Counter() for name in WHENS}
         query = "SELECT authors, twin_id, coalesce(observed_at_us, block_time_us) FROM updates"
@@ -121,18 +142,20 @@ def test_a_trial_has_the_firings_of_a_ledger_whose_mirrors_trigger_on_time(seed,
             assert Counter((each.twin_id, each.time_us) for each in fired) == real[name], name
             assert (trial.failures, trial.complete) == (failures[f"utility/{name}@1"], True), name
             assert fired or seed, name  # the first seed sets off every rule
+            if not any(it in body for it in (" for ", "edition", "now", "related")):
+                assert tried(without, body) == trial, name  # that is the default
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_trial_rejects_the_transactions_that_the_ledger_rejects(seed, tmp_path):
     with Correcting(tmp_path / "without.sqlite") as without:
-        played(without, seed, [], is_late=True)
+        played(without, seed, [], corrects=False)
         trials = {body: tried(without, body, as_recorded=True) for body in REQUIRES}
     for number, (body, trial) in enumerate(trials.items()):
         if seed or number in (0, 3):
             with Correcting(tmp_path / f"{number}.sqlite") as ruled:
-                results = played(ruled, seed, [definition(f"edition 2 {body}")], is_late=True)
+                results = played(ruled, seed, [definition(f"edition 2 {body}")], corrects=False)
             first = ruled.height - len(results) + 1
             real = {
                 first + n
@@ -272,6 +295,6 @@ def test_a_trial_fails_where_a_real_rules_effect_makes_the_condition_true(tmp_pa
         for series in ("heat", "flow"):
             world.record("a", series, [(FIRST_US, 9.0)])
         real = world.rows("SELECT twin_id, height, detail FROM firings WHERE failed ORDER BY 1")
-        outcomes = tried(world, body, as_recorded=True).outcomes
+        outcomes = tried(world, body).outcomes
         assert [(it.twin_id, it.height, *it.sentences) for it in outcomes] == real
         assert [(it.inputs[0].before, it.inputs[0].after) for it in outcomes] == [(0, 1), (0, 2)]

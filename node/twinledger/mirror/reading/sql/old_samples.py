@@ -57,6 +57,8 @@ class Take(Enum):
     """Those of the first `count` times."""
     LAST = auto()
     """Those of the last `count` times."""
+    FIRST_RECORDED = auto()
+    """The first `count` by version."""
     ENDS = auto()
     """The first and the last, by time and by version."""
 
@@ -221,6 +223,8 @@ def _locate(view: View, need: Need) -> tuple[list[_Window], list[Stretch]]:
     if need.take is Take.ENDS:
         splits = cache(need.splits_hour or (lambda _: False))
         return windows, [it for it in stretches if not need.includes(it) or splits(it.hour_us)]
+    if need.take is Take.FIRST_RECORDED:
+        return windows, _first_recorded(need, stretches)
     if need.count == 1:
         return windows, stretches
     by_id = {each.series_id: each for each in windows}
@@ -247,6 +251,15 @@ def _narrowed(need: Need, window: _Window, stretches: Sequence[Stretch]) -> _Win
                 return window._replace(to_us=min(window.to_us, each.last_us + 1))
             return window._replace(from_us=max(window.from_us, each.first_us))
     return window
+
+
+def _first_recorded(need: Need, stretches: list[Stretch]) -> list[Stretch]:
+    count = 0
+    for last in sorted(filter(need.includes, stretches), key=attrgetter("last_version")):
+        count += last.samples
+        if count >= need.count:
+            return [each for each in stretches if each.first_version <= last.last_version]
+    return stretches
 
 
 def _windows(view: View, need: Need) -> list[_Window]:

@@ -1,0 +1,130 @@
+"""The steps of a twin by the readings' own times: each as if recorded at once, and by itself.
+
+The readings are those of the episodes, so samples are corrected, and private ones count.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, fields, replace
+from itertools import groupby
+from operator import attrgetter, itemgetter
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.mirror.episodes import readings
+from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.readings import Lookup, Request
+from twinledger.mirror.episodes.scanner import LIFE, Reading
+from twinledger.mirror.episodes.sources import Inputs, Source, block_time_us
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.trials import history
+from twinledger.mirror.trials.history import Work, Written
+from twinledger.mirror.trials.steps import (
+    MODEL,
+    UPDATE_QUERY,
+    UPDATES,
+    Course,
+    Step,
+    Update,
+    Write,
+    is_own,
+)
+from twinledger.twins.rules.evaluating import MISSING
+
+_VERSIONS_AT_ONCE: Final = 900
+_DELAY_US: Final = HOUR_US
+"""History counts as imported if its first reading was recorded so long after its time."""
+_ORDER: Final = attrgetter("time_us", "is_effect")
+
+
+class _Reading(NamedTuple):
+    time_us: int
+    column: str
+    value: object
+    update: Update
+    is_effect: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Traced(Source):
+    """A source whose values are `Written`."""
+
+    def reading(self, time_us: int, value: Any, height: int, version: int = 0) -> Reading:
+        value = Source.reading(self, time_us, value, height, version)[2]
+        return time_us, self.column, Written(value, self.twin_id, version), height
+
+
+def is_imported(view: View, inputs: Inputs, since_us: int) -> bool:
+    """Returns whether the first reading from some time on was recorded long after its own time."""
+    own = [it for it in inputs.sources if is_own(it.column)]
+    firsts = readings.nearest(view, [Lookup(it, since_us, END_US, False) for it in own], 1)
+    if not any(firsts) and since_us < inputs.created_us:  # the import has ended before
+        return any(readings.nearest(view, [Lookup(it, 0, since_us, False) for it in own], -1))
+    return any(
+        time_us < max(inputs.created_us - MINUTE_US, block_time_us(view, height) - _DELAY_US)
+        for time_us, _, _, height in (it[0] for it in firsts if it)
+    )
+
+
+def course(view: View, twin_id: str, inputs: Inputs, period: Period, work: Work) -> Course:
+    """Returns a step for each time. What rules set follows its cause."""
+    copies = ([getattr(it, each.name) for each in fields(Source)] for it in inputs.sources)
+    traced = replace(inputs, sources=[_Traced(*it) for it in copies])
+    loaded, end_us = history.load(view, Request(traced, *period), work)
+    marks = [it for it in loaded if it[1] != LIFE and not it[3]]
+    written = _with_updates(view, [it for it in loaded if it[1] != LIFE and it[3]])
+    if written and (first := written[0]).time_us < inputs.created_us:
+        # Imported history begins with the twin, and with the first value of each property.
+        firsts = {it[1]: it[2].value for it in marks if type(it[2]) is Written} | {MODEL: ""}
+        written[:0] = [first._replace(column=it, value=value) for it, value in firsts.items()]
+    else:
+        creation = inputs.created_us, MODEL, Written("", twin_id, 1), inputs.created_height
+        written += _with_updates(view, [creation])
+    steps = _of_marks(marks)
+    for _, group in groupby(sorted(written, key=_ORDER), _ORDER):
+        steps.append(_step(sorted(group, key=attrgetter("update"))))
+    steps.sort(key=attrgetter("now_us"))
+    last_us = min(end_us - 1, view.visibility.time_us, inputs.end_us)
+    return Course(
+        earlier=[it for it in steps if it.now_us < period.from_us],
+        begin_us=period.from_us if period.from_us <= last_us else None,
+        steps=[it for it in steps if period.from_us <= it.now_us < min(end_us, inputs.end_us + 1)],
+        end_us=last_us,
+        is_cut=end_us < period.to_us,
+    )
+
+
+def _with_updates(view: View, loaded: Sequence[Any]) -> list[_Reading]:
+    versions, updates = defaultdict[str, set[int]](set), dict[Any, tuple[Update, bool]]()
+    for _, _, written, _ in loaded:
+        versions[written.twin_id].add(written.version)
+    definition_of = rules.definitions(view)
+    for twin_id, own in versions.items():
+        wanted, query = sorted(own), UPDATE_QUERY.where(UPDATES.twin_id == twin_id)
+        for start in range(0, len(wanted), _VERSIONS_AT_ONCE):
+            part = UPDATES.version.in_(wanted[start : start + _VERSIONS_AT_ONCE])
+            for row in view.rows(query.where(part)):
+                is_effect = rules.is_when(row.authors, definition_of)
+                updates[twin_id, row.version] = Update(*row[:4]), is_effect
+    return [
+        _Reading(at, column, it.value, *updates.get(it[1:], (Update(height, 0, 0, at), False)))
+        for at, column, it, height in loaded
+    ]
+
+
+def _step(moment: Sequence[_Reading]) -> Step:
+    own, first = [it for it in moment if is_own(it.column)], moment[0]
+    values = [it for it in own if not it.column.startswith(RELATIONSHIP_PREFIX)]
+    update = max([it.update for it in values or own], default=None)
+    writes = [Write(*it[:3]) for it in moment]
+    return Step(first.time_us, first.time_us, writes, update, bool(values) and not first.is_effect)
+
+
+def _of_marks(marks: Iterable[Reading]) -> list[Step]:
+    """Returns the steps of what nobody wrote, but for the first values of properties."""
+    marks = (it for it in marks if it[2] is not MISSING and type(it[2]) is not Written)
+    groups = groupby(sorted(marks, key=itemgetter(0)), itemgetter(0))
+    return [Step(at, at, [Write(*it[:3]) for it in group]) for at, group in groups]
