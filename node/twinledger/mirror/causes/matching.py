@@ -103,7 +103,7 @@ class _Points:
             points = [*self._beginnings()]
         last = [*self._fresh, *self._ends][-1]
         if may_owe and last.is_true and not self._second.silent:
-            first_us = 0 if self._is_corrected else last.time_us
+            first_us = 0 if self._ends else last.time_us  # it states the time of any reading
             points.append(_Point(first_us, self._scene.now_us if self._ends else first_us, last))
         points += self._failures() if self._has_failed else ()
         return [it for it in points if it.first_us <= it.last_us]

@@ -287,6 +287,12 @@ def test_a_firing_that_only_sends_what_old_samples_left_out_shows_the_fresh_samp
         plant.record("owed", 0, 1, 9)
         plant.run(op.record("owed", {"t": [(plant.chain.now_us, 12)]}))
         assert [each[1] for each in plant.readings("owed")] == [(1, 9), (9, 12)]
+        plant.adopt("far", "when related(feeds).telemetry.t > 8 then send stop within 5m")
+        plant.run(op.create_twin("tank"), op.relate("far", "feeds", "tank"))
+        for sample in ((at(0), 9), (plant.chain.now_us, 12)):
+            plant.run(op.record("tank", {"t": [sample]}))
+            plant.trigger("far", MINUTE_US)
+        assert [each[1] for each in plant.readings("far")] == [(9, 9), (12, 12)]
 
 
 def test_a_reader_of_one_path_learns_only_what_that_path_says(plant):
