@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from twinledger.arguments.forms import Time
 from twinledger.client import missed_alarms, operations
 from twinledger.client.connection.warning import warn
-from twinledger.client.missed_alarms import NO_CLOSING, LastClosing
+from twinledger.client.missed_alarms import NO_CLOSING, Closing
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
@@ -63,9 +63,8 @@ class _Survey:
 
     Attributes:
         unread: The versions up to this one were not read; None before the first read.
-        closed: The version through which the closings that were read reach.
         withheld: The newest version that this identity may not read, or 0.
-        last: The newest closing.
+        last: The newest of the closings that reach the furthest.
         times_us: The time of each alarm, by its version.
     """
 
@@ -73,9 +72,8 @@ class _Survey:
     twin_id: str
     name: str
     unread: int | None = None
-    closed: int = 0
     withheld: int = 0
-    last: LastClosing = NO_CLOSING
+    last: Closing = NO_CLOSING
     times_us: dict[int, int] = field(default_factory=dict)
 
     async def read_back(self, version: int) -> None:
@@ -101,8 +99,13 @@ class _Survey:
             elif update.operation.raise_event.name == self.name:
                 self.times_us[update.version] = update.origin.effective_time_us
             elif closing.name == self.name:
-                self.closed = max(self.closed, closing.through_version)
-                self.last = max(self.last, LastClosing(update.version, update.origin.block_time_us))
+                when = update.origin.block_time_us, closing.HasField("observed_at_us")
+                self.last = max(self.last, Closing(closing.through_version, update.version, *when))
+
+    @property
+    def closed(self) -> int:
+        """The version through which the closings that were read reach."""
+        return self.last.through_version
 
     @property
     def is_complete(self) -> bool:
@@ -128,13 +131,7 @@ async def closing(
         await survey.read_back(twin.version)
         is_known = seen_at is None and survey.is_complete and through <= twin.version
         if is_known and not any(each <= through for each in survey.open_versions()):
-            # A closing that goes further than the last one may be for the readings in between.
-            last = (
-                survey.last._replace(version=survey.closed)
-                if through > survey.closed
-                else survey.last
-            )
-            is_open = await missed_alarms.may_be_open(writer, twin, name, last, timeout_seconds)
+            is_open = await missed_alarms.may_be_open(writer, twin, name, through, survey.last)
             is_needless = not is_open
     if is_needless:
         detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")

@@ -4,44 +4,53 @@ import time
 from contextlib import aclosing
 from typing import Final, NamedTuple
 
+from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading import twin_requests, twin_rules
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.rule_pages import rule_page
 from twinledger.client.records.twins import Action, Twin, TwinUpdate
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.twins.rules.deciding import NOTICE_FAILED, Budget, entry_at, leaf_keys, truth_of
-from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind
+from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, twin_scope
 from twinledger.twins.rules.expressions import own_paths
 from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
+_RULES_MAX: Final = 1_000
+_EARLIER_VERSIONS_MAX: Final = 50
 _WRITES: Final = frozenset({"create_twin", "update_twin", "record"})
 _IDLE: Final = frozenset({"close_alarm", "raise_event"})
 
 
-class LastClosing(NamedTuple):
-    """The twin's version and the block's time at a closing. Both are 0 if there was none."""
+class Closing(NamedTuple):
+    """A closing in a twin's history. One that `is_dated` covers only what its author had seen."""
 
+    through_version: int = 0
     version: int = 0
     time_us: int = 0
+    is_dated: bool = False
 
 
-NO_CLOSING: Final = LastClosing()
+NO_CLOSING: Final = Closing()
 
 
-async def may_be_open(
-    writer: Writer, twin: Twin, name: str, last: LastClosing, timeout_seconds: float | None
-) -> bool:
-    """Returns False if no rule can have raised an alarm of a name since a closing."""
-    reported = await twin_rules.reported(writer.session, twin.id, timeout_seconds)
-    rules = [it for each in reported if _raises(it := read_definition(each.definition), name)]
-    if not rules or twin.private_series:
+async def may_be_open(writer: Writer, twin: Twin, name: str, through: int, last: Closing) -> bool:
+    """Returns False if no alarm up to a version can be open. `last` reaches the furthest."""
+    # A closing that goes further than the last one may be for the readings in between.
+    after = last.through_version if through > last.through_version else last.version
+    is_recent = time.time_ns() // 1_000 - last.time_us < MINUTE_US
+    versions = await _versions(writer.session)
+    if versions is None:
+        return not (is_recent and last.through_version + 1 == twin.version)
+    rules = [it for it in versions if _raises(it, twin.id, name)]
+    if not rules or twin.private_series or last.is_dated:
         return bool(rules)
-    if time.time_ns() // 1_000 - last.time_us > MINUTE_US and any(map(_needs_no_write, rules)):
+    if not is_recent and any(map(_needs_no_write, rules)):
         return True
-    if twin.version <= last.version:
+    if twin.version <= after:
         return False
-    request = twin_requests.history(twin.id, last.version)
-    async with aclosing(writer.reads.history(request)) as updates:
+    async with aclosing(writer.reads.history(twin_requests.history(twin.id, after))) as updates:
         async for update in updates:
             if any(_may_meet(it, update) for it in rules):
                 return True
@@ -50,9 +59,24 @@ async def may_be_open(
     return False
 
 
-def _raises(rule: Definition, name: str) -> bool:
+async def _versions(session: Session) -> list[Definition] | None:
+    """Returns every version of every rule, since an alarm outlasts its own; None if too many."""
+    page = await rule_page(session, None, ListRulesRequest(page_size=_RULES_MAX), None)
+    known = {(it.name, it.version): it for it in page.versions}
+    latest = {it.name: it.latest for it in page.versions}
+    if page.next_after_name or sum(latest.values()) - len(known) > _EARLIER_VERSIONS_MAX:
+        return None
+    for name, number in {(k, it + 1) for k in latest for it in range(latest[k])} - known.keys():
+        earlier = await rule_page(session, None, ListRulesRequest(name=name, version=number), None)
+        known |= {(it.name, it.version): it for it in earlier.versions}
+    return [read_definition(it.definition) for it in known.values()]
+
+
+def _raises(rule: Definition, twin_id: str, name: str) -> bool:
+    if rule.scope.startswith(twin_scope("")) and rule.scope != twin_scope(twin_id):
+        return False
     names = [it.name for it in rule.actions if it.kind is ActionKind.RAISE]
-    return name in (*names, NOTICE_FAILED)
+    return name in names or (name == NOTICE_FAILED and rule.kind is not RuleKind.REQUIRE)
 
 
 def _needs_no_write(rule: Definition) -> bool:
@@ -66,7 +90,7 @@ def _may_meet(rule: Definition, update: TwinUpdate) -> bool:
     if update.kind not in _WRITES:
         return update.kind not in _IDLE
     paths, second = rule.expression.paths, rule.second
-    if rule.kind is not RuleKind.WHEN or (second and second.is_restless):
+    if (second and second.is_restless) or (update.kind == "create_twin" and not paths):
         return True
     written = [(f"telemetry/{name}", it.values) for name, it in update.samples.items()]
     written += [
@@ -75,7 +99,9 @@ def _may_meet(rule: Definition, update: TwinUpdate) -> bool:
     ]
     for key, values in written:
         if any(key in leaf_keys(it) or it in leaf_keys(key) for it in own_paths(paths)):
-            is_only_input = len(paths) == 1 and key in leaf_keys(paths[0])
+            is_only_input = (
+                rule.kind is RuleKind.WHEN and len(paths) == 1 and key in leaf_keys(paths[0])
+            )
             if not (is_only_input and values and all(_is_false(rule, key, it) for it in values)):
                 return True
     return False

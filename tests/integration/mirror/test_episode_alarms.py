@@ -153,3 +153,16 @@ def test_there_is_nothing_to_close_until_a_reading_meets_the_condition(mirror: M
         assert not is_refused()
         write(level=3, other=99)
         assert is_refused()
+
+
+def test_a_missed_alarm_can_be_closed_after_its_rule_was_relaxed_and_disabled(mirror: MirrorRun):
+    text = 'rule silo for twin "silo" when telemetry.heat > {} for 10m then raise smoulders'
+    with ledger_of(mirror) as ledger:
+        ledger.twins.create("silo")
+        ledger.rules.add(text.format(8), accept=True)
+        excursion(mirror, "silo", 1, 9.5)
+        await_open(mirror, "silo", 9.5)
+        ledger.rules.add(text.format(80), accept=True)
+        ledger.rules.disable("silo")
+        ledger.twins.close_alarm("silo", "smoulders")
+    await_open(mirror, "silo")
