@@ -100,7 +100,7 @@ def list_alarms(
             command = next_command(Step.TRIGGER_RULE, rule=rule, twin=it.twin_id)
             click.echo(f"To finish the recall of {it.twin_id}: `{command}`")
         if alarms[0].seen_at_us == 0:
-            click.echo("The first row is still being checked. To close it, list the alarms again.")
+            click.echo("The first row is still being checked. To close it, list again in a minute.")
             return
         step, values = sentences.closing_step(alarms[0])
         command = next_command(step, **values)

@@ -150,8 +150,8 @@ class RaisedAlarm:
         is_private: Whether it rests on private samples.
         summary: One sentence with its twin, name and figures.
         seen_at_us: In a list, up to when the readings were checked. Give it with a closing, so that
-            this covers nothing that came later. None if `alarm_id` is. It is 0 for a private
-            alarm that cannot be closed yet, because its twin is being checked.
+            this covers nothing that came later. None if no rule of its twin raises its name.
+            It is 0 while the alarm cannot be closed, because its twin is being checked.
     """
 
     twin_id: str

@@ -14,12 +14,10 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.alarms import access
 from twinledger.mirror.database.bulk import all_rows
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.episodes.sources import PRUNED, block_time_us
 from twinledger.mirror.episodes.stores import Head, private_store, read_head
 from twinledger.mirror.episodes.terms import unknown_before
-from twinledger.mirror.episodes.tracks import is_under_way
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
@@ -91,34 +89,6 @@ async def wait(mirror: Mirror, identity: str) -> None:
         if (height := await mirror.ask(identity, waits_for, height)) is None:
             return
         await asyncio.sleep(POLL_S)
-
-
-def checked_until_us(view: View, stores: list[Store], own: Store, row: Alarm) -> int:
-    """Returns the time for a closing that covers a listed row, and no alarm that is not listed.
-
-    Every member learns that time, so it never is a private alarm's. If no other will do, it is 0.
-    """
-    heights = row.height, row.peak_height
-    listed_us = max(row.known_us, *(block_time_us(view, it) for it in heights))
-    tracks = "SELECT backlog, sources FROM episode_tracks WHERE twin_id = ?"
-    pending = f"""SELECT known_us - 1 FROM episode_alarms
-        WHERE state = '{AlarmState.PENDING}' AND twin_id = ? AND name = ?"""
-    limits_us = [max(listed_us, own.head.time_us)]
-    for store in stores:
-        of_twin = all_rows(store.connection, tracks, row.twin_id)
-        waiting_us = [it for (it,) in all_rows(store.connection, pending, row.twin_id, row.name)]
-        may_lack = store.head.unchecked and any(is_under_way(*it) for it in of_twin)
-        if store.is_private and own.is_private:
-            may_lack = may_lack or any(it < own.head.time_us for it in waiting_us)
-        elif store.is_private:
-            may_lack = bool(of_twin)
-        else:
-            limits_us += waiting_us
-        if may_lack:
-            limits_us.append(0 if own.is_private else listed_us)
-        if of_twin and store.head.height < min(own.head.height, view.height):
-            limits_us.append(block_time_us(view, store.head.height + 1) - 1)
-    return 0 if own.is_private and min(limits_us) < listed_us else min(limits_us)
 
 
 def lateness(view: View, stores: list[Store]) -> list[str]:

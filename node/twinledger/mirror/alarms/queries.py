@@ -6,7 +6,7 @@ from itertools import chain, islice
 from typing import Final
 
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.alarms import coverage, descriptions
+from twinledger.mirror.alarms import closing_times, coverage, descriptions
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store, opened_stores
 from twinledger.mirror.alarms.listings import Entry, Key, Listing, listings_of, merged
@@ -37,7 +37,7 @@ def page(
         every = merged(it.entries(where, position, limit + 1) for it in listings_of(view, stores))
         entries, last = split([*islice(every, limit + 1)], limit, lambda it: it.key)
         notes = () if position else _warnings(view, stores, where, is_empty=not entries)
-        seen = [_seen_us(view, stores, it) for it in entries]
+        seen = [closing_times.seen_us(view, stores, it) for it in entries]
     items = [_alarm(view, *it) for it in zip(entries, seen, strict=True)]
     return replace(paging.page(items, last), warnings=notes)
 
@@ -63,7 +63,7 @@ def _group(
     view: View, stores: list[Store], listings: list[Listing], own: AlarmFilter, head: Entry
 ) -> AlarmGroup:
     count = sum(it.total(own, _IN_GROUP_COUNTED)[0] for it in listings)
-    newest, latest = _alarm(view, head, _seen_us(view, stores, head)), None
+    newest, latest = _alarm(view, head, closing_times.seen_us(view, stores, head)), None
     if count > 1:
         rows = (islice(it.entries(own, None, PAGE_MAX), PAGE_MAX) for it in listings[1:])
         last = max(chain(*rows), key=lambda it: it.key.time_us, default=head)
@@ -165,13 +165,9 @@ def _warnings(
     return (*notes, *coverage.doubts(view, stores, where.twin_id, where.rule))
 
 
-def _seen_us(view: View, stores: list[Store], entry: Entry) -> int | None:
-    own = (it for it in stores if it.is_private == entry.is_private)
-    return coverage.checked_until_us(view, stores, next(own), entry.row) if entry.row else None
-
-
 def _alarm(view: View, entry: Entry, seen_us: int | None) -> RaisedAlarm:
     if entry.row:
         alarm = descriptions.of_row(view, entry.row, is_private=entry.is_private)
-        return replace(alarm, seen_at_us=seen_us)
-    return descriptions.of_event(view, entry.key.twin_id, entry.key.version)
+    else:
+        alarm = descriptions.of_event(view, entry.key.twin_id, entry.key.version)
+    return replace(alarm, seen_at_us=seen_us)

@@ -228,7 +228,9 @@ class AlarmTable:
             seen_us is not None and block_time_us(self.view, alarm.peak_height) > seen_us
         ):
             return 0
+        is_unseen = alarm.last_height > height
+        if seen_us is not None and seen_us < closed_us:
+            closed_us, is_unseen = seen_us, block_time_us(self.view, alarm.last_height) > seen_us
         if not (alarm.holds or condition.in_total) and alarm.moment_us < closed_us:
             grace_us = max(grace_us, HOUR_US)  # its last readings were on their way
-        goes_on = alarm.last_height > height and abs(alarm.moment_us - closed_us) >= grace_us
-        return 0 if goes_on else None
+        return 0 if is_unseen and abs(alarm.moment_us - closed_us) >= grace_us else None

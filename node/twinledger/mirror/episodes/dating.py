@@ -86,14 +86,15 @@ def _by_readings(
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
         wanted = [Lookup(each, from_us, to_us, as_recorded) for each in series]
-        return [(each[0], each[3]) for own in nearest(view, wanted, count) for each in own]
+        every = (each for own in nearest(view, wanted, count) for each in own)
+        return [(time_us, height) for time_us, _, value, height in every if value is not None]
 
     begun = max((height for _, height in readings(0, it.start_us + 1, -1)), default=0)
     later = [
         max(begun, height) for _, height in readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
     ]
     confirmed_us = block_time_us(view, min(later, default=view.height))
-    for last_us, height in sorted(readings(it.start_us, reached_us, -1))[-1:]:
+    for last_us, height in sorted(readings(it.start_us, reached_us, -_CONFIRMING_MAX))[-1:]:
         heard_us = max(last_us, block_time_us(view, max(height, begun)))
         if (due_us := heard_us + reached_us - last_us + _DELIVERY_US) < confirmed_us:
             return lookups.height_at(view, due_us), due_us  # its value had held until then

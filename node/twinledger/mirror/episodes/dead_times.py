@@ -20,7 +20,7 @@ class DeadTimes:
         """Adds an alarm's dead time."""
         if not self._length_us or alarm.verdict == Verdict.UNFOUNDED:
             return
-        height = min(alarm.height, _heard_height(episode)) if episode else alarm.height
+        height = min(alarm.height, (episode and episode.heard_height) or END_US)
         if alarm.corrected_height and alarm.recorded_start_us is None:
             height = max(height, alarm.corrected_height)
         running = self._ends_us.items()
@@ -29,10 +29,5 @@ class DeadTimes:
 
     def end_us(self, episode: Episode) -> int:
         """Returns the time until which an episode is held back, or 0."""
-        height = _heard_height(episode)
+        height = episode.heard_height or END_US
         return max((it for k, it in self._ends_us.items() if k <= height), default=0)
-
-
-def _heard_height(it: Episode) -> int:
-    """Returns the first block of an episode's ends and peak, which one late sample cannot move."""
-    return min(filter(None, (it.first_height, it.peak_height, it.last_height)), default=END_US)

@@ -271,9 +271,7 @@ class _Period:
     def _is_news(self, it: Episode, free_us: int) -> bool:
         """Returns whether an episode without a firing is under the rule, past any dead time."""
         track, condition = self._track, self._condition
-        if (
-            it.end_us is not None and it.end_us <= free_us
-        ) or 0 < track.until_height <= it.first_height:
+        if it.to_us <= free_us or 0 < track.until_height <= it.heard_height:
             return False
         if (it.height >= track.since_height and not condition.silent) or (
             condition.in_total and it.lasted

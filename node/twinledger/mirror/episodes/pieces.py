@@ -159,6 +159,11 @@ class Episode(NamedTuple):
         """Its end, or `END_US`."""
         return END_US if self.end_us is None else self.end_us
 
+    @property
+    def heard_height(self) -> int:
+        """The first block of its ends and its peak, which one late sample cannot move; or 0."""
+        return min(filter(None, (self.first_height, self.peak_height, self.last_height)), default=0)
+
     def overlaps(self, from_us: int, to_us: int) -> bool:
         """Returns whether it has a part of a period."""
         return self.start_us < to_us and from_us < self.to_us

@@ -149,11 +149,6 @@ class Track:
         return min([self.idle_wake_us, *(it.wake_us for it in self.scanners.values())])
 
 
-def is_under_way(backlog: str, sources: str) -> bool:
-    """Returns whether a track with these columns has periods to scan, or a later term to enter."""
-    return bool(backlog) or "last" in json.loads(sources or "{}")
-
-
 def signature(inputs: Inputs) -> dict[str, Any]:
     """Returns, as JSON values, all besides readings on which a twin's episodes depend."""
     eras = [[it.column, [era.version for era in it.eras]] for it in inputs.sources]

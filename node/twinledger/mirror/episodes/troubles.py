@@ -4,6 +4,7 @@ A rule and twin have one such alarm of each kind, which every further failure re
 """
 
 from collections.abc import Iterable
+from itertools import chain
 from typing import Any, Final
 
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
@@ -92,9 +93,10 @@ def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) ->
     """Looks in a period for a failing condition, and for nulls that could hide an episode."""
     condition = track.inputs.condition
     long_us = GAP_US if condition.in_total else condition.duration_us or GAP_US
+    layers = [Layer(table.store, track, it).episodes(from_us, to_us) for it in track.layers]
     failing = [
         it
-        for it in Layer(table.store, track).episodes(from_us, to_us)
+        for it in chain(*layers)
         if it.state == State.FAILED or (it.state == State.DROPOUT and it.held_us >= long_us)
         if it.height >= track.since_height
     ]
@@ -102,7 +104,8 @@ def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) ->
         it = max(failing, key=lambda it: (it.height, it.start_us))
         key = track.twin_id, track.rule, track.rule_version, Kind.FAILURE
         period = {"from_us": it.start_us, "to_us": it.to_us, "basis_us": it.basis_us}
-        more = {"reason": it.reason, "holds": it.end_us is None, "time_us": it.start_us}
+        holds = it.end_us is None and it in layers[0]
+        more = {"reason": it.reason, "holds": holds, "time_us": it.start_us}
         _open(table, key, it.height, **period, **more)
     elif rows := table.select(
         "alarm_id = ? AND holds AND from_us >= ? AND from_us < ?",

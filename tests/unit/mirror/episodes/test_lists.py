@@ -12,6 +12,7 @@ from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
+from twinledger.mirror.alarms.closing_times import NOT_YET
 from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
 from twinledger.mirror.episodes.checking import forget_episodes
 from twinledger.mirror.episodes.stores import destroy_private
@@ -314,15 +315,56 @@ def test_no_closing_covers_or_dates_a_private_alarm_that_waits_after_a_restart(p
     with pytest.raises(LedgerError, match="still checking"):
         closing_of(*ask(private, queries.page, settles=False).items)
     wait(private, 2)
-    assert [it.seen_at_us for it in listed(private)] == [private.kept.now_us()] * 2
+    assert [it.seen_at_us != NOT_YET for it in listed(private)] == [True, True]
 
 
 def test_a_closing_does_not_say_when_a_private_silence_began(private):
     private.adopt("when silent(telemetry.heat) for 10m then raise quiet")
     private.send([(wait(private, 1), 4.0)])
-    private.settle(11)
-    private.settle(7)
-    assert listed(private)[0].seen_at_us == private.kept.now_us()
+    private.settle(10.2)
+    assert listed(private)[0].seen_at_us == NOT_YET
+    private.settle(7.3)
+    now_us = private.kept.now_us()
+    assert listed(private)[0].seen_at_us == now_us - now_us % MINUTE_US
+
+
+def test_the_closing_of_an_event_covers_no_private_alarm_that_opened_after_the_list(private):
+    private.adopt()
+    now = wait(private, 60)
+    private.send([(now - 50, 4.0)])
+    private.run(op.raise_event("box", "warm"))
+    closing = closing_of(*listed(private))
+    wait(private, 1)
+    private.send(spell(now - 40, 12))
+    private.run(closing)
+    assert [it.is_private for it in listed(private)] == [True]
+
+
+def test_an_old_closing_that_is_sent_again_leaves_an_alarm_that_has_returned(box):
+    box.adopt()
+    now = wait(box, 60)
+    box.send([(now - 20, 12.0), (now - 1, 12.0)])
+    box.run(closing := closing_of(*listed(box)))
+    wait(box, 130)
+    box.send([(now + 60, 12.0), (now + 120, 12.0), (now + 125, 4.0)])
+    box.run(closing)
+    assert [it.returned for it in listed(box)] == [True]
+    box.run(closing_of(*listed(box)))
+    assert listed(box) == ()
+
+
+@pytest.mark.parametrize("name", ["warm", "damp"])
+def test_a_public_alarm_waits_only_for_private_rules_that_raise_its_name(private, name):
+    private.adopt()
+    private.adopt(f"when telemetry.water > 5 then raise {name}", name="other")
+    private.send([(wait(private, 1), 1.0)], "water")
+    private.settle()
+    now = wait(private, 60)
+    private.record("box", "heat", [(at(it), value) for it, value in spell(now - 30, 12)])
+    while private.keepers.step(private.keepers.both[0], private.kept.now_us()):
+        pass
+    (alarm,) = ask(private, queries.page, settles=False).items
+    assert (alarm.seen_at_us == NOT_YET) == (name == "warm")
 
 
 def test_a_firing_in_the_block_that_accepts_its_version_is_listed_once(public):

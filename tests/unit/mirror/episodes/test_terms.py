@@ -7,6 +7,7 @@ import pytest
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.mirror.episodes import WARM, Watched, at
 from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.versions import storing
@@ -215,3 +216,35 @@ def test_a_mirror_without_earlier_records_warns_even_of_a_rule_that_never_change
     play(public, "a sale", is_live=False)
     copy_state(public)
     assert any("earlier rules" in it for it in warnings(public))
+
+
+@pytest.mark.slow
+def test_a_late_reading_before_an_episode_of_a_disabled_rule_takes_no_alarm_away(private):
+    private.adopt()
+    private.send(spell(40))
+    private.run(op.disable_rule(RULE))
+    private.send([(38, 12.0)])
+    assert [it[1] for it in summary(private)] == [at(38)]
+
+
+@pytest.mark.slow
+def test_a_mirror_that_was_down_has_the_failure_on_a_reading_that_is_corrected(private):
+    private.adopt()
+    private.send([(40, 4.0), (41, "n/a"), (42, 4.0)])
+    private.change(41, "n/a", 4.0)
+    assert [(it.name, it.holds) for it in private.alarms()] == [("rule-failed", False)]
+
+
+@pytest.mark.slow
+def test_a_null_does_not_put_an_alarm_before_a_closing_in_a_mirror_that_was_down(private):
+    private.adopt()
+    private.slot()
+    now = (private.chain.now_us - at(0)) // MINUTE_US + 2
+    private.append(time_us=at(now + 19))
+    private.send([(now + 6, 12.0), (now + 12, 12.0), (now + 18, None)])
+    with private.view() as view:
+        version = view.twin("box").version
+    private.run(op.close_alarm("box", "warm", version))
+    private.append(time_us=at(now + 41))
+    private.send([(now + 22, 12.0), (now + 40, 4.0)])
+    assert [it[1] for it in summary(private)] == [at(now + 6)]
