@@ -69,7 +69,7 @@ class News:
     """The blocks after a height, up to a view's. Corrections go straight to the backlog.
 
     Attributes:
-        raised: The twins with new events.
+        raised: The twins with new events, or with firings, which may have left a command out.
         closed: Those with new closings.
     """
 
@@ -94,6 +94,8 @@ class News:
                 transactions[height, index] = None
             elif twin_id in readers:
                 versions.setdefault(twin_id, version)
+        query = "SELECT DISTINCT twin_id FROM firings WHERE height > ? AND height <= ?"
+        self.raised.update(it for (it,) in self._rows(query, *heights))
         for position in transactions:
             self._take_samples(*position)
         for twin_id, version in versions.items():
