@@ -47,7 +47,7 @@ from twinledger.twins.rules.records import split_version_name
 from twinledger.twins.rules.well_formed import read_definition
 
 WORK_MAX: Final = 4_000_000
-"""The work of one trial. A step of an expression is 1."""
+"""The work of a replay. A step of an expression is 1. The episodes get two thirds on top."""
 _TWIN_WORK: Final = 4_500
 _SPARE_SECONDS: Final = 3.0
 """A trial on a busy machine ends so long before its query's time limit."""
@@ -141,6 +141,7 @@ class _Replay:
         self._condition, self._rule = report.condition, report.condition.rule
         deadline_s = view.connection.get_execution_options().get("deadline") or INT_MAX
         self._work = Work(WORK_MAX, deadline_s - _SPARE_SECONDS)
+        self._episode_work = Work(WORK_MAX * 2 // 3, self._work.deadline_s)
         self._limits, self._models = load_consortium(view.state).limits, _models(view, self._rule)
         self._related = [it for it in self._rule.paths if it.startswith(RELATED)]
         self._paths = [*self._rule.watched_paths, *self._related]
@@ -255,13 +256,11 @@ class _Replay:
         return is_apart and self._condition.duration_us > 0 and not self._report.each_sample
 
     def _add_episodes(self, twin_id: str, inputs: Inputs) -> list[Episode]:
-        """They get half of the work, and only the condition's inputs: others would be readings."""
-        condition, share = self._condition, Work(self._work.left // 2, self._work.deadline_s)
+        """They get only the condition's inputs: others would be readings."""
+        condition = self._condition
         if {*self._paths} != {*condition.paths}:
             inputs = self._inputs(twin_id, condition.paths) or inputs
-        self._work.left -= share.left
-        every, is_whole = history.episodes(self._view, inputs, self._period, share)
-        self._work.left += share.left
+        every, is_whole = history.episodes(self._view, inputs, self._period, self._episode_work)
         self._report.cut_episodes += not is_whole
         path = condition.peak_path
         key = related_path(path)[1] if path.startswith(RELATED) else path

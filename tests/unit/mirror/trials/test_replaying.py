@@ -174,7 +174,7 @@ def test_a_trial_says_why_a_rule_was_quiet(mirrored, condition, reason):
     assert [reason in each for each in trial.notes[2:]] == [True]
 
 
-@pytest.mark.parametrize(("work", "at"), [(8_000, "before b"), (5_300, "in a")])
+@pytest.mark.parametrize(("work", "at"), [(8_000, "before b"), (4_900, "in a")])
 def test_a_trial_says_where_its_work_ran_out(mirrored, monkeypatch, work, at):
     monkeypatch.setattr(replaying, "WORK_MAX", work)
     trial = tried(mirrored, COLD, each_sample=True)

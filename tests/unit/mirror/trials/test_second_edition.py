@@ -254,7 +254,7 @@ def test_a_requirement_is_judged_on_the_samples_of_the_period(imported):
 
 @pytest.mark.parametrize("each_sample", [False, True])
 def test_a_trial_says_where_its_work_ran_out(imported, monkeypatch, each_sample):
-    monkeypatch.setattr(replaying, "WORK_MAX", 6_300)
+    monkeypatch.setattr(replaying, "WORK_MAX", 5_200)
     trial = tried(imported, "when heat > 9 for 5m then raise hot", each_sample=each_sample)
     assert (trial.complete, trial.notes[-1].startswith("Cut short in pump")) == (False, True)
 
