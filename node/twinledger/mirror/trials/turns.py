@@ -182,12 +182,12 @@ class Turn:
                 self._add(OutcomeKind.REJECTED, self._cause_us(), moments.read)
             return
         moments.add(second, self._arrivals())
+        time_us = violation_us(rule.expression, second, moments, step.now_us, self.budget)
+        if time_us is None:
+            return
         knows_neighbours = self._case.protocol >= old_data.SINCE_PROTOCOL
         if knows_neighbours and second.reads_before and moments.is_corrected:
             self.unknown = _MAY_MEND  # it goes by recounts, of which the mirror has no history
-            return
-        time_us = violation_us(rule.expression, second, moments, step.now_us, self.budget)
-        if time_us is None:
             return
         self._add(
             OutcomeKind.REJECTED, step.time_us if time_us == NO_TIME else time_us, moments.read
