@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from twinledger import testing
-from twinledger.client import Code, LedgerError, SampleChange, Samples, operations
+from twinledger.client import Code, LedgerError, LedgerWarning, SampleChange, Samples, operations
 from twinledger.client.reading.series.recorded_samples import HourReading
 
 pytestmark = [
@@ -17,6 +17,7 @@ pytestmark = [
 
 RISES = "require !has(before.telemetry.kwh) || telemetry.kwh > before.telemetry.kwh"
 IN_STEPS = f"{RISES} && telemetry.kwh <= before.telemetry.kwh + 50"
+NEVER_FALLS = RISES.replace(">", ">=")
 NUMBERS = count()
 
 
@@ -44,6 +45,12 @@ def meter(site, readings, rule=RISES):
 
 def values(ledger, name):
     return list(ledger.twins.samples(name, "kwh").values)
+
+
+def approve_newest(site):
+    approvals = site.client("maker").approvals
+    approval = max(approvals.list(), key=lambda each: each.number)
+    assert approvals.approve(approval.number, approval.hash).executed
 
 
 def test_a_sample_is_judged_by_the_hours_before_and_after_it(site):
@@ -99,6 +106,42 @@ def test_a_party_approves_the_mend_of_two_hours(site):
         sent.append(operations.correct_samples(name, "kwh", changes, "unit"))
     ledger.approvals.ask(*sent, reason="unit")
     ledger.submit(operations.recount_samples(name, "kwh", own))  # so the approver must present all
-    (approval,) = site.client("maker").approvals.list()
-    assert site.client("maker").approvals.approve(approval.number, approval.hash).executed
+    approve_newest(site)
     assert values(site.client("maker"), name) == [1, 2, 3, 4, 5]
+
+
+def test_a_party_approves_after_a_late_sample_in_the_hour_before(site):
+    ledger, name = meter(site, {0: 100, 10: 101, 70: 10_200}, f"ends only with maker {NEVER_FALLS}")
+    correct = "twin", "correct", name, "kwh", at(70).isoformat(), 102, "--reason", "typo"
+    invoke(*correct, "--ask", "--profile", site.profile_file("plant"))
+    ledger.twins.record(name, {"kwh": [(at(20), 101)]})
+    approve_newest(site)
+    assert sorted(values(ledger, name)) == [100, 101, 101, 102]
+
+
+def test_a_period_that_stops_for_the_parties_is_finished_by_asking_them(site):
+    readings = {0: 100, 60: 101, 120: 102, 180: 103}
+    ledger, name = meter(site, readings, f"ends only with maker {NEVER_FALLS}")
+    with pytest.warns(LedgerWarning, match="Only one hour was tried"):
+        ledger.twins.withdraw(name, "kwh", at(60), until=at(240), reason="off", dry_run=True)
+    done = "2 changes: done with the hours of 2020-03-02T01:00Z through 2020-03-02T02:00Z; repeat"
+    with pytest.raises(LedgerError, match=done) as refusal:
+        ledger.twins.withdraw(name, "kwh", at(60), until=at(240), reason="off")
+    assert refusal.value.code is Code.PARTY_MISSING
+    period = at(60).isoformat(), "--withdraw", "--until", at(240).isoformat(), "--reason", "off"
+    invoke(
+        "twin", "correct", name, "kwh", *period, "--ask", "--profile", site.profile_file("plant")
+    )
+    approve_newest(site)
+    assert values(ledger, name) == [100]
+
+
+def test_a_call_that_stops_between_both_ends_names_the_finished_hours(site):
+    readings = {0: 10, 60: 20, 120: 30, 180: 40, 240: 50}
+    ledger, name = meter(site, readings)
+    wanted = {0: 11, 60: 500, 120: 31, 180: 41, 240: 51}
+    changes = [SampleChange(us(it), readings[it], new) for it, new in wanted.items()]
+    done = "the hour of 2020-03-02T00:00Z and the hours of 2020-03-02T02:00Z through 2020-03-02T04"
+    with pytest.raises(LedgerError, match=f"after 4 changes: done with {done}"):
+        ledger.twins.correct_many(name, "kwh", changes, reason="offset")
+    assert values(ledger, name) == [11, 20, 31, 41, 51]

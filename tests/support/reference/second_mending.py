@@ -13,6 +13,7 @@ from tests.support.reference.second_corrections import (
     like,
     month_number,
 )
+from tests.support.reference.second_definitions import paths_of
 from tests.support.reference.second_edition import SecondEdition
 from tests.support.reference.second_implementation import (
     Event,
@@ -26,7 +27,8 @@ from tests.support.reference.second_implementation import (
     value_of,
 )
 from tests.support.reference.second_rules import MISSING
-from tests.support.reference.second_turns import Moment, Turn, own_paths, relationships_in
+from tests.support.reference.second_turns import Moment, Turn, relationships_in
+from tests.support.reference.second_witnesses import arguments_of
 
 
 class Mend(NamedTuple):
@@ -39,8 +41,19 @@ class Mend(NamedTuple):
 
 
 def outline_of(recount: Map) -> Any:
-    raw = decode(recount["totals"])[0]
-    return [*zip(decode(raw)[::2], decode(raw)[1::2], strict=True)] if raw else None
+    items = decode(decode(recount["totals"])[0] or encode(None))
+    return None if items is None else [*zip(items[::2], items[1::2], strict=True)]
+
+
+def reads(path: str, key: str) -> bool:
+    return f"{path}/".startswith((f"{key}/", f"before/{key}/"))
+
+
+def is_coupled(flat: list[Any], key: str) -> bool:
+    if flat[0] == "&&":
+        return any(is_coupled(each, key) for each in arguments_of(flat))
+    series = [it for it in paths_of(flat) if matches("(before/|related/[^/]+/)?telemetry/.*", it)]
+    return len({reads(it, key) for it in series}) == 2
 
 
 class Mending(SecondEdition):
@@ -73,7 +86,8 @@ class Mending(SecondEdition):
                     for item in sample
                 ]
             )
-            recount["totals"] = encode([raw * (len(raw) <= 65_536), *decode(recount["totals"])[1:]])
+            raw = raw if len(raw) <= 65_536 else encode(None)
+            recount["totals"] = encode([raw, *decode(recount["totals"])[1:]])
         super().put_recount(m, key, recount, earlier)
 
     def pay_for_recount(self, key: str) -> None:
@@ -90,44 +104,42 @@ class Mending(SecondEdition):
         return super().correct_samples(m)
 
     def is_met(self, turn: Turn) -> bool:
-        is_met, twin_id = turn.is_met(), turn.rule.twin_id
-        at_hand = [self.mends[at] for at in self.kept if self.events[at][0] == "SAMPLES_CORRECTED"]
-        by_key = {
-            key: [it for it in at_hand if (it.twin_id, it.key) == (twin_id, key)]
-            for key in sorted(turn.active)
-            if turn.columns[key].corrected
-            and any(f"{path}/".startswith(f"before/{key}/") for path in turn.paths)
-        }
-        self.is_known = True
-        for key, mends in by_key.items():
-            for mend in mends if self.span(mends[0]) else mends[:1]:
-                need(all(self.allows(turn, key, *step) for step in self.steps(mend, mends)))
-        if is_met:
+        if turn.is_met():
             return True
+        need(len(turn.active) == 1)
+        (key,), twin_id = turn.active, turn.rule.twin_id
+        at_hand = [self.mends[at] for at in self.kept if self.events[at][0] == "SAMPLES_CORRECTED"]
+        mends = [it for it in at_hand if (it.twin_id, it.key) == (twin_id, key)]
         recorded = {f"telemetry/{it.name}" for it in self.done if it[:2] == ("record", twin_id)}
-        need(by_key and turn.active == set(by_key) - recorded and self.is_known)
-        need(not any(self.turns_back(turn, mends[0]) for mends in by_key.values()))
-        authors, last = (
-            self.authors,
-            [it for each in by_key.values() for it in each if self.is_last(it)],
-        )
-        for mend in last:
+        need(mends and key not in recorded)
+        need(any(it.startswith("before/") and reads(it, key) for it in turn.paths))
+        need(not is_coupled(turn.rule.tree["expression"], key))
+        need(not relationships_in(turn.paths) & self.names(twin_id, "relate", "unrelate"))
+        others = sorted({it.removeprefix("before/") for it in turn.paths if not reads(it, key)})
+        new, old = ([self.record_at(turn, it, old=old) for it in others] for old in (False, True))
+        need(new == old)
+        for mend in mends if self.span(mends[0]) else mends[:1]:
+            need(all(self.allows(turn, key, *step) for step in self.steps(mend, mends)))
+        need(not self.turns_back(turn, mends[0]))
+        authors = self.authors
+        for mend in filter(self.is_last, mends):
             self.authors = mend.authors
             self.need_agreement(self.terms_of(turn.rule.version)["parties"])
         self.authors = authors
-        return bool(last) or self.is_as_before(turn)
+        return True
 
-    def is_as_before(self, turn: Turn) -> bool:
-        need(not relationships_in(turn.paths) & self.names(turn.rule.twin_id, "relate", "unrelate"))
-        paths = sorted(it for it in own_paths(turn.paths) if not it.startswith("telemetry/"))
-        new, old = ([self.leaf(turn.rule, state, it) for it in paths] for state in turn.states)
-        return new == old
+    def record_at(self, turn: Turn, path: str, *, old: bool) -> bytes:
+        state, twin_id = turn.states[old], turn.rule.twin_id
+        if not path.startswith("related/"):
+            return self.leaf(turn.rule, state, path)
+        _, name, rest = path.split("/", 2)
+        if sum(it.startswith(f"relationship/{twin_id}/{name}/") for it in state) > 1:
+            return b""
+        reading = turn.related(name, old=old)
+        return b"" if reading is None else self.leaf(reading.rule, state, rest)
 
     def allows(self, turn: Turn, key: str, previous: Any, value: Any) -> bool:
-        present = {it: turn.readings[0][it] for it in turn.columns if it != key}
-        return (
-            turn.value(Moment(0, present | {key: value}, present | {key: previous}, True)) is True
-        )
+        return turn.value(Moment(0, {key: value}, {key: previous})) is True
 
     def name_in(self, mend: Mend) -> str:
         return mend.twin_id + mend.key.removeprefix("telemetry")
@@ -149,36 +161,41 @@ class Mending(SecondEdition):
         digest = get(self.state, f"totals/{self.name_in(mend)}/{hour}")[8]
         self.pay(100)
         for each in recounts:
-            if outline_of(each) is not None and decode(each["totals"])[8] == digest:
-                self.pay(len(decode(each["totals"])[0]) // 4)
+            raw, *_, its_digest = decode(each["totals"])
+            if raw and its_digest == digest:
+                need(outline_of(each) is not None)
+                self.pay(len(raw) // 4)
                 return outline_of(each)
-        self.is_known = False
-        return None
+        raise RefusedError
+
+    def stored_recounts(self, mend: Mend, mends: list[Mend], hour: str) -> list[Map]:
+        self.pay(100 * (len(mend.authors) + len(mends)))
+        keys = [f"recount/{self.name_in(mend)}/{hour}/#{it.identity}" for it in mend.authors]
+        return [get(self.state, key) for key in keys if key in self.state]
 
     def beside(self, mend: Mend, mends: list[Mend], start: str, hour: str) -> list[Any]:
         self.pay(30 * (abs(month_number(start) - month_number(hour)) + 1))
         _, count, numbers, least, greatest, *_ = self.filled(mend, HOUR)[hour]
         if count == numbers and least == greatest:
             return [(-1 if hour < start else math.inf, encode(least))] * min(count, 2)
-        self.pay(100 * (len(mend.authors) + len(mends)))
-        keys = [f"recount/{self.name_in(mend)}/{hour}/#{it.identity}" for it in mend.authors]
-        stored = [get(self.state, key) for key in keys if key in self.state]
-        return self.outline(mend, hour, [it for each in mends for it in each.taken] + stored) or []
+        taken = [it for each in mends for it in each.taken]
+        return self.outline(mend, hour, taken + self.stored_recounts(mend, mends, hour))
 
     def steps(self, mend: Mend, mends: list[Mend]) -> list[Any]:
         if not self.span(mend):
             return [(MISSING, MISSING)]
         own = start = hour_of(mend.times[0])
         hours, is_last = [*self.filled(mend, HOUR)], self.is_last(mend)
-        if (samples := self.outline(mend, own, mend.taken[:1])) is None:
-            return []
+        recounts = mend.taken[:1]
+        if not decode(mend.taken[0]["totals"])[0]:
+            stored = self.stored_recounts(mend, mends, own)
+            recounts = [it for it in stored if it["changes"] == mend.taken[0]["changes"]]
+        samples = self.outline(mend, own, recounts)
         for hour in [*[it for it in hours if it < own][::-1], ""]:
             if len(samples) > is_last and samples[0][0] < mend.times[0]:
                 break
             more = self.beside(mend, mends, start, hour)[-2:] if hour else [(-1, b"")]
             samples, start = more + samples, hour
-            if not more:
-                break
         if not is_last and all(time <= mend.times[-1] for time, _ in samples):
             samples += self.beside(mend, mends, own, min(it for it in hours if it > own))[:1]
         return [

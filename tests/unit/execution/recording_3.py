@@ -201,6 +201,20 @@ def run_neighbours(chain: Chain) -> None:
         expect(chain, outcome, *earlier, *correcting("pump", "s", [later], change))
 
 
+def run_registers(chain: Chain) -> None:
+    """One register is mended, but not while anything else changes that the rule reads."""
+    rises = " && ".join(f"telemetry.{it} >= before.telemetry.{it}" for it in "ab")
+    ruled(f"require {rises} && (!has(most) || telemetry.a <= most)", chain=chain, protocol=3)
+    readings = {0: 100, 1: 101, 2: 10_200}
+    expect(chain, "COMMITTED", samples(a=readings, b=readings))
+    hour = [(PAST_US + at * MINUTE_US, it) for at, it in readings.items()]
+    a, b = (correcting("pump", it, hour, SampleChange(*hour[-1], 102, False)) for it in "ab")
+    expect(chain, "RULE_VIOLATED", *a, *b)
+    expect(chain, "RULE_VIOLATED", *a, update("pump", set_("most", 500)))
+    expect(chain, "COMMITTED", *a)
+    expect(chain, "COMMITTED", *b)
+
+
 def chains() -> Iterator[dict[str, object]]:
     for name, chain, run in (
         ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
@@ -214,6 +228,7 @@ def chains() -> Iterator[dict[str, object]]:
         ("witnesses", begun(), run_witnesses),
         ("open recall", begun(), run_open_recall),
         ("neighbours", begun(), run_neighbours),
+        ("registers", begun(), run_registers),
         ("rising ints", begun(), partial(run_strict_counter, order=">", step=1)),
         ("falling doubles", begun(), partial(run_strict_counter, order="<", step=-0.5)),
         *[

@@ -257,7 +257,8 @@ class Approvals:
             return (await self._writer.simulate_as_is([answer], seconds)).receipt
         except LedgerError as error:
             # To a simulation hidden twins are absent, which looks like a change of the ground.
-            if error.code in (Code.APPROVAL_OUTDATED, Code.ACCESS_DENIED):
+            # A recount that a rule lacks is presented with the answer.
+            if error.code in (Code.APPROVAL_OUTDATED, Code.ACCESS_DENIED, *RECOUNT_NEEDED):
                 return None
             if isinstance(error, Rejected):
                 error.detail += f". {_NOT_SENT}"

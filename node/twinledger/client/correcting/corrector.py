@@ -1,6 +1,6 @@
 """Checks which samples a caller wants changed, and corrects them hour after hour."""
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -18,6 +18,7 @@ from twinledger.client.correcting.consequences import (
     unit_warnings,
 )
 from twinledger.client.correcting.hours import Hour, SeriesHours
+from twinledger.client.correcting.progress import Progress
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
@@ -33,7 +34,7 @@ from twinledger.client.sending.consent import consenting, current_consent
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding, findings
+from twinledger.inputs.findings import Finding, Weight, findings
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
@@ -45,7 +46,7 @@ from twinledger.proofs.wording.phrases import value as value_phrase
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.totals import hour_text, sample_bytes
+from twinledger.twins.series.totals import sample_bytes
 
 if TYPE_CHECKING:
     from twinledger.client.correcting import private_hours
@@ -58,6 +59,10 @@ else:
     private_corrections = deferred("twinledger.client.delivery.private.corrections")
 
 _NAMED_MAX: Final = 4
+_MAY_STOP: Final = (
+    "Only one hour was tried. A rule compares the samples of this series, and may refuse another"
+    " hour or need its parties for the latest. The hours that are done by then stay corrected."
+)
 _RULES_UNKNOWN: Final = (
     "Whether a rule acted on the old value is not known: its transaction could not be read."
 )
@@ -136,6 +141,8 @@ class SeriesCorrector:
         )
         if recountings and dry_run:
             result = replace(result, simulation=await self._simulate(*recountings))
+            if recountings[1:] and await recountings[0].is_compared():
+                warnings.append(Finding("NOT_CHECKED", _MAY_STOP, Weight.NOTE))
         elif recountings:
             with consenting(allow_commands=True):  # all hours were rehearsed together
                 result = replace(result, receipts=await self._submit(recountings))
@@ -150,7 +157,10 @@ class SeriesCorrector:
         _, recountings, warnings = await self._checked(twin, typed, dry_run=False)
         warn(warnings)
         if (count := len(recountings)) > 1:
-            raise not_approvable(f"the changes need {count:,} corrections, of one hour each")
+            raise not_approvable(
+                f"the changes need {count:,} corrections, of one hour each. Ask for one hour at a"
+                " time. A rule's parties are needed only for the hour of the latest sample"
+            )
         return [
             it
             for each in recountings
@@ -364,33 +374,22 @@ class SeriesCorrector:
                 await self._try_alone(recountings[0])  # or a dense hour may be presented in vain
             return await self.writer.commit_all(transaction, self.timeout_seconds, self.authors)
 
-        done, previous, waiting = 0, None, deque(recountings)
-        receipts, may_turn = list[TransactionReceipt](), True
-        while waiting:
-            recounting = waiting.popleft()
+        progress = Progress(recountings)
+        while recounting := progress.current:
             try:
-                if (
-                    previous is not None
-                    and previous.hour.totals.from_us == recounting.hour.totals.from_us
-                ):
-                    recounting.hour = await recounting.hours.read_again(previous.hour)
+                for previous in progress.done[-1:]:
+                    if previous.hour.totals.from_us == recounting.hour.totals.from_us:
+                        recounting.hour = await recounting.hours.read_again(previous.hour)
                 await recounting.send([self._correction(recounting.changes)], commit)
             except LedgerError as error:
-                if halves := recounting.halves(error):
-                    waiting.extendleft(reversed(halves))
+                if await progress.recovers_from(error):
                     continue
-                if may_turn and waiting and await recounting.may_wait(error):
-                    waiting, may_turn = deque([*reversed(waiting), recounting]), False
-                    continue
-                if done:
-                    hour = hour_text(recounting.hour.totals.from_us)
-                    error.detail += f" (it stopped at {hour}, after {plural(done, 'change')})"
+                error.detail += progress.stop_text()
                 raise
             if self.on_corrected is not None:
                 self.on_corrected(len(recounting.changes), recounting.receipts)
-            done, previous, may_turn = done + len(recounting.changes), recounting, True
-            receipts += recounting.receipts
-        return tuple(receipts)
+            progress.advance()
+        return tuple(receipt for each in progress.done for receipt in each.receipts)
 
 
 def _is_number(value: Value) -> bool:

@@ -48,6 +48,7 @@ class Recounting:
         presented: How many of the hour's samples the ledger has taken.
         receipts: Those of the transactions that took effect.
         others_us: The hours that have recounts of their own for the same transaction.
+        lacking: Words about a pruned hour next to it, to add to HOUR_CHANGED.
     """
 
     hours: SeriesHours
@@ -56,6 +57,7 @@ class Recounting:
     presented: int = 0
     receipts: list[TransactionReceipt] = field(default_factory=list)
     others_us: frozenset[int] = frozenset()
+    lacking: str = ""
 
     @classmethod
     async def of(cls, hours: SeriesHours, changes: Sequence[SampleChange]) -> "Recounting":
@@ -114,6 +116,7 @@ class Recounting:
                     self._note(transaction)
             except Rejected as rejection:
                 if rejection.code not in RECOUNT_NEEDED or not attempts_left:
+                    rejection.detail += self.lacking if rejection.code in RECOUNT_NEEDED else ""
                     raise
                 if rejection.code is Code.RECOUNT_MISSING:  # the same identity began another
                     self.presented = 0
@@ -220,6 +223,7 @@ class Recounting:
             if error.code is not Code.SAMPLES_NEEDED:
                 raise
             if not is_end:
+                self.lacking = f"; {error.detail}, so give a copy of them"
                 return []
             error.detail += "; that hour becomes an end of the series, so it is presented too"
             raise

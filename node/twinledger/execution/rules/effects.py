@@ -348,11 +348,9 @@ class Effects:
             moments.add(second, bound.arrivals(state))
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         advice = ""
-        if moments.is_corrected and self._context.protocol >= old_data.SINCE_PROTOCOL:
-            judge = mending.Judge(rule.name, condition, moments, self._context.time_us, self.budget)
-            time_us, advice = judge.revise(time_us, state, bound.twin, bound.details)
-            if judge.has_excused:
-                time_us = None if self._may_mend(state, bound, rule, second, judge) else NO_TIME
+        may_mend = moments.is_corrected and self._context.protocol >= old_data.SINCE_PROTOCOL
+        if time_us is not None and may_mend and not is_relinked(bound, second):
+            time_us, advice = self._judge_mend(state, bound, rule, inputs, moments, time_us)
         if time_us is None:
             return
         # Terms excuse nothing, or an owner could break one part of them to get around the rest.
@@ -373,23 +371,35 @@ class Effects:
                 detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
         raise LedgerError(Code.RULE_VIOLATED, detail + advice)
 
-    def _may_mend(
-        self, state: Overlay, bound: Bound, rule: ActiveRule, second: Second, judge: mending.Judge
-    ) -> bool:
-        """Returns whether corrections pass that only their true neighbours excuse.
+    def _judge_mend(
+        self,
+        state: Overlay,
+        bound: Bound,
+        rule: ActiveRule,
+        inputs: Inputs,
+        moments: Moments,
+        time_us: int,
+    ) -> tuple[int | None, str]:
+        """Does as `Mend.judge`, if corrections of one series are all that the rule sees change.
 
         Raises:
-            LedgerError: PARTY_MISSING. Else an owner could turn back a counter under contract.
+            LedgerError: also PARTY_MISSING. Else an owner could turn back a counter under contract.
         """
-        for each in judge.of_latest:
-            action = f"correcting the latest sample of {each.name} while {rule.name} binds it"
+        condition, second = rule.definition.expression, rule.definition.second
+        details = mending.corrections_to_judge(condition, moments.active_keys, bound.details)
+        if second is None or not details:
+            return time_us, ""
+        key, now_us = details[0].name, self._context.time_us
+        paths = mending.other_paths(condition, key)
+        if inputs.records(paths) != inputs.at(self._before).records(paths):
+            return time_us, ""
+        mend = mending.Mend(state, bound.twin, details, self.budget)
+        requirement = mending.Requirement(condition, key, inputs.read, now_us, self.budget)
+        step_us, advice = mend.judge(requirement, time_us)
+        for each in mend.of_latest if step_us is None else ():
+            action = f"correcting the latest sample of {key} while {rule.name} binds it"
             require_signed(state, second.terms, each.authors, action)
-        if judge.of_latest or is_relinked(bound, second):
-            return len(judge.of_latest) > 0
-        # No step has tested the twin as it is now, so the rest of it must be as it was.
-        inputs = self.inputs(state, bound, rule)
-        paths = tuple([it for it in second.condition_paths if it not in second.series_paths])
-        return inputs.records(paths) == inputs.at(self._before).records(paths)
+        return step_us, advice
 
     def _reads_all(self, bound: Bound, paths: tuple[str, ...]) -> bool:
         author, access = self._context.authors[0], bound.access

@@ -234,13 +234,6 @@ class Moments:
         for column in self._columns:
             column.value = _UNSET
 
-    def suppose(self, key: str, previous: object, value: object) -> None:
-        """Makes the end a moment at which one series takes this step, and the others rest."""
-        self.is_first = True
-        for column in self._columns:
-            column.previous, column.has_moved = previous, column.key == key
-            column.value = value if column.has_moved else self._present(column.key)
-
     @property
     def active_keys(self) -> list[str]:
         """The series of the condition that got samples or were corrected, ascending."""

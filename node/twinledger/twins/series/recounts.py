@@ -33,6 +33,7 @@ from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_sample
 RECOUNTS: Final[bytes] = b"recount/"
 OUTLINES_SINCE_PROTOCOL: Final = 3
 _OUTLINE_BYTES_MAX: Final = 65_536
+_TOO_LONG: Final = encode(None)
 
 Sample: TypeAlias = tuple[int, bytes]
 """A time, and a value as it was signed, encoded."""
@@ -82,7 +83,12 @@ class Recount(NamedTuple):
 
         It lies in the unused salt of the totals, so that programs of protocol 2 read the record.
         """
-        return self.totals.salt
+        return b"" if self.totals.salt == _TOO_LONG else self.totals.salt
+
+    @property
+    def is_outlined(self) -> bool:
+        """Whether it began with an outline. If so, a new recount would have no better one."""
+        return len(self.totals.salt) > 0
 
     def outlined_samples(self) -> list[Sample]:
         """Returns the samples of its outline, in the order of time."""
@@ -151,7 +157,7 @@ def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChan
         kept.update(range(bisect_left(times_us, time_us) - 1, bisect(times_us, time_us) + 1))
     pairs = [samples[at] for at in sorted(kept) if 0 <= at < count]
     raw = encode([item for time_us, value in pairs for item in (time_us, encode(value))])
-    return raw if len(raw) <= _OUTLINE_BYTES_MAX else b""
+    return raw if len(raw) <= _OUTLINE_BYTES_MAX else _TOO_LONG
 
 
 def stored_value(
