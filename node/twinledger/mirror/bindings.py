@@ -7,7 +7,7 @@ from typing import Any, Final
 from sqlalchemy import BigInteger, literal, select, tuple_
 
 from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import TwinId, is_rule_version
 from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
@@ -160,12 +160,15 @@ def _written_us(view: View, twin_id: str, path: str) -> int:
     for key in leaf_keys(path):
         section, _, name = key.partition("/")
         own = schema.properties.c
-        query = select(own.block_time_us, own.observed_at_us).filter_by(section=section, path=name)
+        query = select(own.block_time_us, own.observed_at_us, own.authors)
+        query = query.filter_by(section=section, path=name)
         if section == "telemetry":
             series = schema.series.c
-            query = select(series.block_time_us, series.latest_us).filter_by(name=name)
+            query = select(series.block_time_us, series.latest_us, series.authors).filter_by(
+                name=name
+            )
         if (row := view.row(query.filter_by(twin_id=twin_id))) is not None:
-            has_own_time = minds_age and row[1] is not None
+            has_own_time = minds_age and row[1] is not None and not is_rule_version(row[2])
             return old_data.alive_us(row[1], row[0]) if has_own_time else int(row[0])
     return 0
 

@@ -1,10 +1,22 @@
 """The sections "Old data" and "Skipped twins" of protocol-3.md, once more."""
 
+import re
+from collections import Counter
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from tests.support.reference.second_edition import TARGETS_AT_ONCE, SecondEdition
 from tests.support.reference.second_implementation import Map, State, decode, get
-from tests.support.reference.second_rules import FAILED, MISSING, Plan, Reading, Rule, salted
+from tests.support.reference.second_rules import (
+    FAILED,
+    MISSING,
+    Plan,
+    Reading,
+    Rule,
+    WithRules,
+    salted,
+)
 from tests.support.reference.second_turns import (
     ACTED,
     NO_DEBT,
@@ -77,6 +89,18 @@ class ByAge:
         return Firing(firing.plan._replace(effects=effects), values)
 
 
+def aged(age: int) -> list[Any]:
+    return [max(age, 0), age > TEN_MINUTES_US, None]
+
+
+def is_by_rule(record: Map) -> bool:
+    return re.fullmatch(r".+@[0-9]+", record["origin"]["authors"][0]) is not None
+
+
+def has_debt(ledger: WithRules, rule: Rule) -> bool:
+    return "debt" in (get(ledger.state, Memory(ledger, rule).key) or {})
+
+
 class DecidingByAge(Deciding):
     """Stage 2 for a `when` of the second edition."""
 
@@ -85,7 +109,9 @@ class DecidingByAge(Deciding):
         self.by_age = ByAge(self.rule, self.ledger.time_us)
         self.ages: list[list[Any]] = []
         self.last: list[Any] = []
-        self.is_true, self.is_settling, self.has_begun, self.alive = False, False, False, 0
+        self.is_true, self.has_begun, self.alive, self.late_time = False, False, 0, 0
+        self.is_owing = self.by_age.commands and has_debt(self.ledger, self.rule)
+        self.samples_left = 0
 
     def take(self, truth: bool, time: int, moment: Moment) -> None:
         self.is_true = truth
@@ -93,30 +119,68 @@ class DecidingByAge(Deciding):
         self.has_begun |= truth and not self.run
         super().take(truth, time, moment)
         if moment.old:
-            self.date(old=True)
+            self.ask(moment)
 
-    def date(self, *, old: bool) -> None:
-        has_begun, self.has_begun = self.has_begun and self.by_age.commands, False
-        is_needed = has_begun and self.is_true and (waits(self.run) or self.last)
-        if is_needed and (witness := self.witness(old=old, begins=True)):
-            if not waits(self.run):
-                self.last[:2] = witness.age, witness.age > TEN_MINUTES_US
-            elif any(it <= witness.age for it in self.by_age.timeouts):
-                self.run[SINCE] = min(self.run[SINCE], self.now - witness.age)
+    def fresh_pass(self) -> None:
+        counts = [Counter(time for time, _ in self.columns[name].fresh) for name in self.active]
+        self.samples_left = reduce(or_, counts, Counter[int]()).total()
+        super().fresh_pass()
 
-    def witness(self, *, old: bool = False, begins: bool = False) -> Witness | None:
-        return seek(self.ledger, self.rule, old=old, begins=begins)
+    def after_sample(self, time: int, moment: Moment) -> None:
+        self.has_begun, self.samples_left = False, self.samples_left - 1
+        if self.by_age.commands and self.is_true and not waits(self.run) and self.samples_left:
+            self.vouch(Witness(time, self.now, self.now - time > TEN_MINUTES_US), moment)
+
+    def debt(self) -> list[Any]:
+        if self.last:
+            return self.by_age.owed(*self.last)
+        return list(self.memory.load()["debt"]) if self.is_owing else NO_DEBT
+
+    def vouch(self, witness: Witness, moment: Moment) -> None:
+        if self.last:
+            self.last[:2] = min(self.last[0], witness.age), self.last[1] and witness.is_superseded
+        elif age := self.by_age.paying(self.debt(), witness):
+            self.plan(witness.time, moment)
+            self.ages.append(age)
+            self.last = age
+
+    def ask(self, moment: Moment) -> None:
+        has_begun, self.has_begun, run, by_age = self.has_begun, False, self.run, self.by_age
+        if not (by_age.commands and self.is_true):
+            return
+        if waits(run):
+            debt = by_age.owed(*aged(run[UNTIL] - run[SINCE] - self.duration))
+            if (has_begun or debt != NO_DEBT) and (it := self.witness(moment, begins=has_begun)):
+                since = run[UNTIL] - self.duration - it.age
+                if by_age.paying(debt, Witness(it.time, it.heard, it.age > TEN_MINUTES_US)):
+                    run[SINCE] = since
+                elif has_begun and any(each <= it.age for each in by_age.timeouts):
+                    run[SINCE] = min(run[SINCE], since)
+        elif has_begun and self.last:
+            witness = self.witness(moment, begins=True) or Witness(0, 0)
+            self.last[:] = witness.age, witness.is_superseded, None
+        elif self.debt() != NO_DEBT and (it := self.witness(moment, begins=False)):
+            self.vouch(it, moment)
+
+    def witness(self, moment: Moment, *, begins: bool) -> Witness | None:
+        names = {path.split("/")[1] for path in self.paths if path.startswith("related/")}
+        links = tuple(f"relationship/{self.rule.twin_id}/{name}/" for name in names)
+        now, before = self.states
+        if not moment.old and any(k.startswith(links) and now[k] != before.get(k) for k in now):
+            return Witness(self.now, self.now)
+        return seek(self.ledger, self.rule, old=moment.old, begins=begins)
 
     def settle(self, moment: Moment) -> None:
         if not (self.silent and self.run):
-            self.is_settling = True
             super().settle(moment)
-            self.is_settling = False
             return
         self.ledger.pay(15 * len(self.silent))
         written = self.ledger.last_written(self.rule, self.states[moment.old], self.silent)
-        if 0 < written < self.alive:
-            self.run[UNTIL] = max(self.run[UNTIL], self.alive + self.duration)
+        if not moment.old and written not in (0, self.alive):
+            if 0 <= self.now - written <= TEN_MINUTES_US:
+                self.run[UNTIL], self.run[ACTED] = self.now + self.duration, 0
+            elif written < self.alive:
+                self.run[UNTIL] = max(self.run[UNTIL], self.alive + self.duration)
         self.alive, acted = written, self.run[ACTED]
         if acted <= written:
             due = max(self.run[UNTIL], written + self.duration)
@@ -124,38 +188,44 @@ class DecidingByAge(Deciding):
             if due <= self.now and (moment.old or not acted):
                 self.fire(due, moment, 0)
 
+    def act_if_over(self, run: list[int], time: int, moment: Moment, item: int = 0) -> None:
+        was_waiting, self.late_time = waits(run), time
+        super().act_if_over(run, time, moment, item)
+        if item and was_waiting and not waits(run) and self.by_age.commands:
+            run[ACTED] = run[UNTIL] + self.now - time
+
+    def prolong(self, run: list[int], time: int, moment: Moment) -> None:
+        if self.by_age.commands and not waits(run):
+            earlier, age = aged(run[ACTED] - run[UNTIL]), self.now - time
+            run[ACTED] = time + min(earlier[0], age)
+            witness = Witness(time, self.now, age > TEN_MINUTES_US)
+            if paid := self.by_age.paying(self.by_age.owed(*earlier), witness):
+                self.plan(time, moment)
+                self.ages.append(paid)
+        run[UNTIL] = time
+
     def fire(self, time: int, moment: Moment, item: int) -> None:
         count = len(self.outcomes)
         super().fire(time, moment, item)
         if len(self.outcomes) == count or not self.by_age.commands:
             return
-        age = max(0, (self.run[UNTIL] if self.is_settling else self.now) - time)
-        self.ages.append([age, item == 1 or age > TEN_MINUTES_US, None])
         if item == 0:
-            self.last = self.ages[-1]
-        elif age < self.rule.tree["dead_time_us"]:
-            old, new = self.memory.load()["debt"], self.by_age.owed(age, True)
-            self.memory.items["debt"] = [max(old[0], new[0]), new[1]]
+            self.last = aged(self.run[UNTIL] - self.run[SINCE] - self.duration)
+            self.ages.append(self.last)
+            return
+        self.ages.append(aged(self.now - self.late_time))
+        if self.now - time < self.rule.tree["dead_time_us"]:
+            old, new = self.memory.load()["debt"], self.by_age.owed(*self.ages[-1])
+            self.memory.items["debt"], self.is_owing = [max(old[0], new[0]), new[1]], True
 
     def conclude(self) -> None:
         if not (by_age := self.by_age).commands:
             return
-        self.date(old=False)
-        debt, is_borne_out = self.memory.load()["debt"], self.is_true and not waits(self.run)
-        if self.last:
-            if is_borne_out:
-                witness = self.witness() if by_age.owed(*self.last) != NO_DEBT else None
-                self.last[1] = bool(witness and witness.is_superseded)
-                self.last[0] = min(self.last[0], witness.age) if witness else self.last[0]
-            debt = by_age.owed(*self.last)
-        elif is_borne_out and debt != NO_DEBT:
-            witness = self.witness()
-            if witness and (age := by_age.paying(debt, witness)):
-                self.plan(witness.time, Moment())
-                self.ages.append(age)
-                debt = by_age.owed(*age)
-        is_kept = is_borne_out or self.rule.tree["dead_time_us"]
-        self.memory.items["debt"] = debt if is_kept else NO_DEBT
+        self.ask(Moment())
+        is_kept = (self.is_true and not waits(self.run)) or self.rule.tree["dead_time_us"]
+        debt = self.debt() if is_kept else NO_DEBT
+        if self.is_owing or debt != NO_DEBT:
+            self.memory.load()["debt"] = debt
         self.outcomes = [
             each and by_age.shortened(each, *age)
             for each, age in zip(self.outcomes, self.ages, strict=True)
@@ -169,12 +239,12 @@ class OldData(SecondEdition):
 
     def last_written(self, rule: Rule, state: State, paths: list[str]) -> int:
         records = [decode(raw) for path in paths if (raw := self.leaf(rule, state, path))]
-        return max((times_of(each)[0] for each in records), default=0)
+        return max((times_of(it)[is_by_rule(it)] for it in records), default=0)
 
     def is_kept(self, rule: Rule, head: bytes) -> bool:
         if not rule.tree["path"].startswith("desired/"):
             return False
-        raw = self.look(self.state, rule.twin_id, rule.tree["path"])
+        raw = self.state.get(f"property/{rule.twin_id}/{rule.tree['path']}")
         is_own = raw and decode(raw)["origin"]["authors"][0] == rule.version
         witness = seek(self, rule, old=False, begins=True) if is_own else None
         if witness and witness.is_superseded and not witness.is_stale:
@@ -189,7 +259,7 @@ class OldData(SecondEdition):
         value, head = self.evaluate(rule.tree["expression"], reading), heads[rule.twin_id]
         plan = self.begin_when(rule, head) if value is True else None
         memory, age = Memory(self, rule), list[Any]()
-        debt = memory.load()["debt"]
+        debt = memory.load()["debt"] if has_debt(self, rule) else NO_DEBT
         if plan:
             witness = seek(self, rule, old=False, begins=True)
             witness = witness or Witness(plan.time_us, self.time_us)
@@ -201,7 +271,9 @@ class OldData(SecondEdition):
                 plan = Plan(self.time_of_cause(rule), self.seed(rule, head), [], pays=True)
         elif value is not True and not rule.tree["dead_time_us"]:
             debt = NO_DEBT
-        memory.items["debt"] = by_age.owed(*age) if age else debt
+        debt = by_age.owed(*age) if age else debt
+        if memory.items or debt != NO_DEBT:
+            memory.load()["debt"] = debt
         memory.store(head)
         if not plan:
             return None if type(value) is bool or value is MISSING else FAILED

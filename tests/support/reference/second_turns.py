@@ -374,7 +374,7 @@ class Deciding(Turn):
             if covered or not self.truth(moment):
                 run = []
             elif run:
-                run[UNTIL] = time
+                self.prolong(run, time, moment)
             else:
                 run, self.failed = [time, time, 0], self.failed or is_cut
                 self.act_if_over(run, time, moment, 1)
@@ -383,6 +383,9 @@ class Deciding(Turn):
         if run and stored and 0 <= stored[SINCE] - run[UNTIL] <= max(HOUR_US, self.duration):
             run[UNTIL], run[ACTED] = stored[UNTIL], run[ACTED] or stored[ACTED]
             self.act_if_over(run, run[UNTIL], previous, 1)
+
+    def prolong(self, run: list[int], time: int, moment: Moment) -> None:
+        run[UNTIL] = time
 
     def fresh_pass(self) -> None:
         previous = Moment(old=True)
@@ -393,7 +396,11 @@ class Deciding(Turn):
             self.take(self.truth(moment), time, moment)
             if not self.silent:
                 self.hasten(time)
+            self.after_sample(time, moment)
             self.run, previous = self.lasting(self.run, moment), replace(moment, first=False)
+
+    def after_sample(self, time: int, moment: Moment) -> None:
+        """Version 2 does no more at a moment of the fresh pass."""
 
     def end(self, moment: Moment) -> None:
         truth, times = self.truth(moment), []

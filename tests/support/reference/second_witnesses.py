@@ -4,9 +4,25 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from tests.support.reference.second_definitions import paths_of
-from tests.support.reference.second_implementation import Map, RefusedError, decode, encode
+from tests.support.reference.second_implementation import (
+    READ,
+    Map,
+    RefusedError,
+    RejectedError,
+    decode,
+    encode,
+    get,
+)
 from tests.support.reference.second_rules import MISSING, Rule, WithRules
-from tests.support.reference.second_turns import Moment, Turn, View
+from tests.support.reference.second_turns import (
+    Moment,
+    Turn,
+    View,
+    all_paths,
+    is_restless,
+    is_timed,
+    own_paths,
+)
 
 TEN_MINUTES_US: Final = 600_000_000
 
@@ -44,13 +60,15 @@ def times_of(record: Map) -> tuple[int, int]:
 
 
 def seek(ledger: WithRules, rule: Rule, *, old: bool, begins: bool) -> Witness | None:
-    with (
-        suppress(RefusedError),
-        ledger.apart(ledger.most_work // 8),
-        ledger.looking_at(ledger.before if old else ledger.state),
-    ):
-        return Search(ledger, rule, ledger.before, {}).witness(begins=begins)
-    return Witness(ledger.time_us, ledger.time_us)
+    witness: Witness | None = Witness(ledger.time_us, ledger.time_us)
+    work, most = ledger.rule_work, ledger.most_work
+    ledger.rule_work, ledger.most_work = 0, most // 8
+    with suppress(RejectedError), ledger.looking_at(ledger.before if old else ledger.state):
+        witness = Search(ledger, rule, ledger.before, {}).witness(begins=begins)
+    used, ledger.rule_work, ledger.most_work = ledger.rule_work, work, most
+    is_live = begins and not (witness and witness.age > TEN_MINUTES_US)
+    ledger.pay(max(0, used - 1_000 * is_live))
+    return witness
 
 
 class Prefixed(dict[str, Any]):
@@ -73,30 +91,37 @@ class Search(Turn):
     def witness(self, *, begins: bool) -> Witness | None:
         tree, now = self.rule.tree, self.ledger.time_us
         self.readings_found: list[tuple[Witness, bool, bool]] = []
-        self.clocked, self.seen = list[Any](), set[Any]()
+        self.has_clock, self.seen = False, set[Any]()
         flat = tree["expression"]
-        self.visit(flat, tree["kind"] == "when" or self.truth(flat, "", now), "", False, False)
+        self.visit(flat, tree["kind"] == "when" or self.truth(flat, ""), "", False, False)
         timeouts = [each["timeout_us"] for each in tree["actions"] if each["kind"] == "send"]
         ages = [it.age for it, joint, _ in self.readings_found if joint and it.is_series]
         came_late = any(age >= timeout for age in ages for timeout in timeouts)
         kept = [
-            (it, joint)
+            (it, joint, indirect)
             for it, joint, indirect in self.readings_found
             if not (came_late and joint) or indirect or it.is_series or it.is_changed
         ]
-        last = max((it.heard for it, _ in kept), default=now)
-        clocked = self.clocked if begins and last < now else []
-        if sum(truth is None or self.truth(f, p, last) is not truth for f, truth, p in clocked):
+        direct = [it for it, _, indirect in kept if not indirect]
+        if begins and self.has_clock and not any(it.is_changed for it in direct):
             return Witness(now, now)
-        counted = [it for it, joint in kept if not joint or it.heard == last]
+        last = max((it.heard for it in direct), default=0)
+        is_blind = "second" in tree and is_timed(self.rule) and not is_restless(self.rule)
+        counted = [
+            self.at_best(it) if indirect else it
+            for it, joint, indirect in kept
+            if not joint or it.heard >= last or (indirect and is_blind)
+        ]
         return min(counted, key=lambda it: (it.age, -it.time, *it[2:4]), default=None)
 
-    def truth(self, flat: list[Any], prefix: str, time: int) -> bool | None:
-        now, self.ledger.time_us = self.ledger.time_us, time
-        try:
-            value = self.ledger.evaluate(flat, Prefixed(self, prefix))
-        finally:
-            self.ledger.time_us = now
+    def at_best(self, reading: Witness) -> Witness:
+        owner, name = self.ledger.record_of(self.rule.twin_id)["owner"], self.rule.version
+        record = get(self.ledger.state, f"acceptance/{name.split('@')[0]}/{owner}")
+        accepted = int(record["origin"]["block_time"]) if record and reading.is_series else 0
+        return Witness(reading.time, max(reading.time, min(reading.heard, accepted)))
+
+    def truth(self, flat: list[Any], prefix: str) -> bool | None:
+        value = self.ledger.evaluate(flat, Prefixed(self, prefix))
         return value if type(value) is bool else None
 
     def visit(
@@ -110,10 +135,10 @@ class Search(Turn):
                 is_step = any(path.startswith("before/") for path in paths_of(each))
                 if (flat[0] == "&&") == truth or is_step:
                     self.visit(each, truth, prefix, True, indirect)
-                elif self.truth(each, prefix, self.ledger.time_us) is truth:
+                elif self.truth(each, prefix) is truth:
                     self.visit(each, truth, prefix, joint, indirect)
         else:
-            self.clocked += [(flat, truth, prefix)] * ("now" in flat[::2])
+            self.has_clock |= "now" in flat[::2]
             paths = {prefix + path.removeprefix("before/") for path in paths_of(flat)}
             for path in sorted(paths):
                 visit = path, joint or len(paths) > 1, indirect or path.startswith("related/")
@@ -135,7 +160,9 @@ class Search(Turn):
         now, own = self.ledger.time_us, path.split("/", 2)[2] if path[:8] == "related/" else path
         is_series = own.startswith("telemetry/")
         if not raw:
-            self.readings_found += [(Witness(now, now), joint, indirect)] * bool(earlier)
+            self.readings_found += [(Witness(now, now), joint, indirect)] * bool(
+                earlier or indirect
+            )
             return
         new, old = decode(raw), decode(earlier or raw)
         witness = Witness(*times_of(new), is_series=is_series)
@@ -155,29 +182,30 @@ class Search(Turn):
         self, tree: Map, path: str, own: str, witness: Witness, role: tuple[bool, bool]
     ) -> None:
         flat, prefix, (joint, indirect) = tree["expression"], path.removesuffix(own), role
-        if not self.is_traceable(tree, own, prefix):
-            self.readings_found.append((Witness(witness.heard, witness.heard), joint, True))
-            return
-        truth = self.truth(flat, prefix, self.ledger.time_us)
-        if tree["kind"] == "derive" or truth:
-            self.visit(flat, truth, prefix, joint, indirect or tree["kind"] == "when")
-            return
-        is_step = any(each.startswith("before/") for each in paths_of(flat))
-        if truth is False and not is_step and witness.age > TEN_MINUTES_US:
-            witness = witness._replace(is_superseded=True)
-        self.readings_found.append((witness, joint, True))
+        if self.is_traceable(tree, own, prefix):
+            truth = self.truth(flat, prefix)
+            if tree["kind"] == "derive" or truth:
+                self.visit(flat, truth, prefix, joint, indirect or tree["kind"] == "when")
+                return
+        self.readings_found.append((Witness(witness.heard, witness.heard), joint, True))
 
     def is_traceable(self, tree: Map, own: str, prefix: str) -> bool:
         paths = sorted({it.removeprefix("before/") for it in paths_of(tree["expression"])})
         foreign = [a[0] for it in tree["actions"] if it["relationship"] for a in it["assignments"]]
         if (
             any(f"{own}/".startswith(f"{it}/") or it.startswith(f"{own}/") for it in foreign)
+            or "now" in tree["expression"][::2]
             or tree.get("second", {}).get("silent")
             or (prefix and any(each.startswith("related/") for each in paths))
         ):
             return False
+        rule, named = self.rule, own_paths(all_paths(self.rule))
+        twin = self.ledger.record_of(rule.twin_id)
         with suppress(RefusedError):
             for each in paths:
+                is_named = (prefix + each).startswith("related/") or each in named
+                if not (is_named or self.ledger.may(rule.author, READ, rule.twin_id, twin, each)):
+                    return False
                 Prefixed(self, prefix)[each]
             return True
         return False

@@ -11,7 +11,7 @@ from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
-from twinledger.execution.rules.inputs import POLICY_WORK, Inputs
+from twinledger.execution.rules.inputs import POLICY_WORK, Inputs, Leaf
 from twinledger.execution.rules.memory import witness
 from twinledger.execution.rules.turn import (
     FIRING_WORK,
@@ -157,12 +157,17 @@ class Effects:
     def _write_derived(self, state: Overlay, bound: Bound, rule: ActiveRule, value: object) -> None:
         """Sets or deletes a derived property. If that changes nothing, it leaves no trace."""
         inputs, path = self.inputs(state, bound, rule), rule.definition.path
-        stored = _encoded_value(inputs, path)
+        leaf = inputs.leaf(path)
+        stored = b"" if leaf is None else leaf.encoded_value()
         if value is not MISSING:
             charge_for_value(value, self._context.limits.max_value_depth, self.budget)
         if stored == (b"" if value is MISSING else encode(value)):
             return
-        if value is not MISSING and self._keeps_desired(state, bound, rule):
+        if (
+            value is not MISSING
+            and leaf is not None
+            and self._keeps_desired(state, bound, rule, leaf)
+        ):
             return
         firing = self.new_firing(bound, rule, inputs)
         firing.operations.append(plan_derive(rule.definition, value, firing.cause))
@@ -173,13 +178,12 @@ class Effects:
         else:
             state.merge(above)
 
-    def _keeps_desired(self, state: Overlay, bound: Bound, rule: ActiveRule) -> bool:
+    def _keeps_desired(self, state: Overlay, bound: Bound, rule: ActiveRule, leaf: Leaf) -> bool:
         """Returns whether a `derive` leaves its own desired value, which newer readings gave it."""
         if not old_data.minds_age(rule.definition, self._context.protocol):
             return False
         inputs, states = self.inputs(state, bound, rule), (self._before, state)
-        leaf = inputs.leaf(rule.definition.path)
-        if leaf is None or leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
+        if leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
             return False
         reading = witness(states, bound.twin, bound.access, rule, self.budget, begins=True)
         if reading is None or not (reading.is_superseded or reading.is_stale):

@@ -73,19 +73,21 @@ class FirstTurn:
         """Returns the firing without what it is too old for; or else one that pays, if any."""
         done, bound, definition = self._done, self._bound, self._rule.definition
         memory = Memory(self._context, done.budget, self._states[1], bound.twin, self._rule)
-        watch, age = memory.load(), None
+        debt, age = memory.load().debt if memory.has_debt() else old_data.NO_DEBT, None
         if firing is not None:
             reading = self._witness(True) or Reading(firing.cause.time_us, self._context.time_us)
             age = reading.age
-        elif truth and watch.debt != old_data.NO_DEBT and (later := self._witness(False)):
-            age = later.payment(watch.debt, definition)
+        elif truth and debt != old_data.NO_DEBT and (later := self._witness(False)):
+            age = later.payment(debt, definition)
         elif not truth and definition.dead_time_us == 0:
-            watch.debt = old_data.NO_DEBT
+            debt = old_data.NO_DEBT
         if age is not None:
             firing = firing or self._planned(done.new_firing(bound, self._rule, self._inputs))
             firing.leave_out(age)
-            watch.debt = old_data.debt_of(age, definition)
-        memory.store()
+            debt = old_data.debt_of(age, definition)
+        if memory.watch is not None or debt != old_data.NO_DEBT:
+            (memory.watch or memory.load()).debt = debt
+            memory.store()
         return firing
 
     def _witness(self, begins: bool) -> Reading | None:

@@ -7,7 +7,7 @@ from typing import Final, final
 from twinledger.execution.rules.book import ActiveRule
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import RelationshipName, TwinId
+from twinledger.ledger.names import RelationshipName, TwinId, is_rule_version
 from twinledger.ledger.state import Overlay, decode_last_of_leaf, last_of_leaf
 from twinledger.twins import tallies
 from twinledger.twins.access import Access
@@ -79,11 +79,12 @@ class Leaf:
         return leaf_origin(self.form, self.raw).effective_time_us
 
     def written_us(self, protocol: int) -> int:
-        """Returns the time of the block that last wrote it, unless that brought only old data."""
-        time_us = leaf_origin(self.form, self.raw).block_time_us
-        if protocol >= old_data.SINCE_PROTOCOL:
-            return old_data.alive_us(self.time_us(), time_us)
-        return time_us
+        """Returns the time of the block that last wrote it, or its own time under protocol 3."""
+        origin = leaf_origin(self.form, self.raw)
+        # A rule dates a value by its cause, and may write it much later.
+        if protocol >= old_data.SINCE_PROTOCOL and not is_rule_version(origin.authors[0]):
+            return old_data.alive_us(self.time_us(), origin.block_time_us)
+        return origin.block_time_us
 
 
 @final

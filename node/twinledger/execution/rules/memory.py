@@ -12,11 +12,14 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.state import Overlay
 from twinledger.twins.access import Access
+from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import chained_salt
 from twinledger.twins.records import PROPERTY_FORM, TwinRecord, leaf_origin
 from twinledger.twins.rules import binding, old_data, records
 from twinledger.twins.rules.deciding import Budget
-from twinledger.twins.rules.progress import Watch, watch_key
+from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.expressions import RELATED, own_paths
+from twinledger.twins.rules.progress import Watch, has_debt, watch_key
 from twinledger.twins.rules.witnesses import Reading, find_witness
 
 _WATCH_WORK: Final = 30
@@ -26,6 +29,8 @@ _STORE_WORK: Final = 150
 _WRITER_BYTES_PER_WORK: Final = 2
 _SEARCH_SHARES: Final = 8
 """A search gets one such share of the work, or a related twin's rules could reject the write."""
+_PAID_SEARCH_WORK: Final = 1_000
+"""The part of a search that the firing pays for, so live data costs what it does in protocol 2."""
 
 
 @final
@@ -46,6 +51,11 @@ class Memory:
         self._twin: Final = twin
         self._rule: Final = rule
         self._content: list[CanonicalValue] = []
+
+    def has_debt(self) -> bool:
+        """Returns whether the record has a debt. The rule's own cost covers this look."""
+        raw = self._state.get(watch_key(self._twin.twin_id, self._rule.full_name))
+        return raw is not None and has_debt(raw)
 
     def load(self) -> Watch:
         """Returns its content, without the runs of another acceptance."""
@@ -90,15 +100,15 @@ def witness(
 ) -> Reading | None:
     """Calls `find_witness` for the later of two states. A search that costs too much finds news."""
     share, now_us = Budget(budget.limit // _SEARCH_SHARES), access.time_us
-    inputs = Inputs(states[1], twin, access, rule, share)
-    readings = _Readings(states[1], inputs, inputs.at(states[0]), now_us, share)
+    readings = _Readings(states, twin, access, rule, share)
     try:
         reading = find_witness(rule.definition, readings, now_us, share, begins=begins)
     except LedgerError:
         if not share.is_spent:
             raise
         reading = Reading(now_us, now_us)
-    budget.charge(share.used)
+    is_live = begins and (reading is None or reading.age_us <= old_data.OLD_US)
+    budget.charge(max(share.used - _PAID_SEARCH_WORK, 0) if is_live else share.used)
     return reading
 
 
@@ -107,16 +117,38 @@ class _Readings:
     """The `Readings` of a twin in a state, given also the twin before the transaction."""
 
     def __init__(
-        self, state: Overlay, present: Inputs, earlier: Inputs, now_us: int, budget: Budget
+        self,
+        states: tuple[Overlay, Overlay],
+        twin: TwinRecord,
+        access: Access,
+        rule: ActiveRule,
+        budget: Budget,
     ) -> None:
-        self._state: Final = state
-        self._present: Final = present
-        self._earlier: Final = earlier
-        self._now_us: Final = now_us
+        self._state: Final = states[1]
+        self._present: Final = Inputs(states[1], twin, access, rule, budget)
+        self._earlier: Final = self._present.at(states[0])
+        self._access: Final = access
+        self._rule: Final = rule
+        self._now_us: Final = access.time_us
         self._budget: Final = budget
 
     def read(self, path: str) -> object:
         return self._present.read(path)
+
+    def may_follow(self, path: str) -> bool:
+        # The owner has agreed only to the paths that the rule names.
+        is_named = path.startswith(RELATED) or path in own_paths(self._rule.definition.paths)
+        if not (is_named or self._access.decide(self._rule.author, Permission.READ, path).allowed):
+            return False
+        try:
+            self.read(path)
+        except EvaluationError:
+            return False
+        return True
+
+    def accepted_us(self) -> int:
+        record = records.find_acceptance(self._state, self._rule.full_name, self._access.owner)
+        return 0 if record is None else record.origin.block_time_us
 
     def reading(self, path: str) -> Reading | None:
         leaf, earlier = self._present.readable_leaf(path), self._earlier.readable_leaf(path)

@@ -231,7 +231,8 @@ class Turn:
         moments = Moments(self._inputs.read, self._earlier.read, self._budget)
         if second.series_paths and self._bound.details:
             moments.add(second, self._bound.arrivals(self._state))
-        watcher = self._watcher()
+        minds_age = old_data.minds_age(self._rule.definition, self._context.protocol)
+        watcher = self._watcher(minds_age and self._memory.has_debt())
         watcher.watch(moments)
         for at, age in enumerate(watcher.ages):
             if age is not old_data.NEWS:
@@ -261,9 +262,13 @@ class Turn:
             watch.run = None
         self._memory.store()
 
-    def _watcher(self) -> Watcher:
-        now_us, protocol = self._context.time_us, self._context.protocol
-        return Watcher(self._rule.definition, self._second, self, now_us, self._budget, protocol)
+    def _watcher(self, may_owe: bool = False) -> Watcher:
+        rule, now_us, protocol = (
+            self._rule.definition,
+            self._context.time_us,
+            self._context.protocol,
+        )
+        return Watcher(rule, self._second, self, now_us, self._budget, protocol, may_owe=may_owe)
 
     def load_watch(self) -> Watch:
         """Returns the rule's memory of the twin, without the runs of another acceptance."""
@@ -283,6 +288,8 @@ class Turn:
     def witness(self, is_past: bool, begins: bool) -> Reading | None:
         """Returns the reading that bears the condition out, before the transaction or after it."""
         states, bound = (self._before, self._before if is_past else self._state), self._bound
+        if not is_past and any(each in bound.related for each in self._second.relationships):
+            return Reading(self._context.time_us, self._context.time_us)  # the new relationship
         return witness(states, bound.twin, bound.access, self._rule, self._budget, begins=begins)
 
     def written_us(self, is_past: bool) -> int:

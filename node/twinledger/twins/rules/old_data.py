@@ -15,7 +15,7 @@ from twinledger.twins.rules.definitions import Action, ActionKind, Definition
 
 SINCE_PROTOCOL: Final = 3
 OLD_US: Final = 600_000_000
-"""A younger reading counts as live, so that batching alone suppresses no desired value."""
+"""A younger reading counts as live, so that batching alone changes no desired value or silence."""
 _DESIRED: Final = "desired/"
 
 
@@ -47,6 +47,17 @@ class Age(NamedTuple):
 
 NO_DEBT: Final = Debt()
 NEWS: Final = Age()
+
+
+def of_moment(age_us: int) -> Age:
+    """Returns the age of a moment at which a condition was true, and after which it may not be."""
+    return Age(max(age_us, 0), age_us > OLD_US)
+
+
+def payment(age: Age, debt: Debt, rule: Definition) -> Age | None:
+    """Returns the age of a firing that pays a debt; None if it is too old to pay any."""
+    paid = Age(age.age_us, age.is_superseded, debt)
+    return paid if any(acts(paid, each) for each in rule.actions) else None
 
 
 def sends(age: Age, within_us: int) -> bool:

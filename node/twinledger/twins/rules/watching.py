@@ -7,7 +7,10 @@ Two clocks measure a run. Samples and updates measure it by their own times, so 
 fires as it would have then. Between them block time goes on, and the run is due when the rest of
 its duration has passed since the ledger heard of it. No writer can put that time off.
 
-Under protocol 3 each firing has an `Age`, by which `old_data` decides what it leaves out.
+Under protocol 3 each firing has an `Age`, by which `old_data` decides what it leaves out. It is
+that of the run's least old moment, however late the rule acts. A waiting run has it as the time by
+which `until_us` is later than its duration's end; a late run that has acted, as the time from its
+`until_us` to its `acted_us`.
 
 Execution and the SDK's rehearsal both decide here. Nothing here needs a state.
 """
@@ -25,7 +28,7 @@ from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
-from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt
+from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt, of_moment
 from twinledger.twins.rules.progress import Run, Watch
 from twinledger.twins.rules.witnesses import Reading
 
@@ -117,14 +120,18 @@ class Watcher:
         now_us: int,
         budget: Budget,
         protocol: int = 2,
+        *,
+        may_owe: bool = True,
     ) -> None:
+        """Unless it `may_owe`, the memory has no debt, and is not loaded to look for one."""
         self.error: EvaluationError | None = None
         self.ages: Final[list[Age]] = []
         self._definition: Final = definition
         self._knows_old_data: Final[bool] = protocol >= old_data.SINCE_PROTOCOL
         self._minds_age: Final = old_data.minds_age(definition, protocol)
+        self._may_owe = may_owe
         self._is_undated = False
-        """Whether a run has begun for which no witness was sought yet."""
+        """Whether a run has begun without a sample, and no witness was sought yet."""
         self._alive_us = 0
         """The last sign of life before the transaction, if a silence has asked for it."""
         self._newest = -1
@@ -151,7 +158,7 @@ class Watcher:
         if second.is_restless and (past := self._subject.past()) is not None:
             # What became due must not depend on whether a trigger came before this write.
             self._take(self.holds(past), self._now_us, past)
-            self._date_run(True)
+            self._ask_witness(past, True)
             if second.silent:
                 self._fire_if_due(past, True)
         moments.begin_late()
@@ -165,14 +172,15 @@ class Watcher:
         if moments.is_first or moments.is_corrected:
             moments.end()
             self._watch_end(moments)
-        if second.is_timed:
+        if second.is_timed or self._minds_age:
             moments.end()
             moments.is_resting = True
+        if second.is_timed:
             self._fire_if_due(moments.read, False)
             self._memory().run = self._run
         if self._minds_age:
-            self._date_run(False)
-            self._settle_debt(moments)
+            self._ask_witness(moments.read, False)
+            self._settle_debt()
 
     def holds(self, read: Read) -> bool:
         """Returns whether the condition is true. A failure is not noted."""
@@ -192,6 +200,11 @@ class Watcher:
             self._take(self._is_true(read), time_us, read)
             if is_measured:
                 self._hasten(time_us)
+            self._is_undated = False
+            # The witness speaks for the last moment. It cannot see the others.
+            if self._minds_age and self._is_borne_out() and moments.next_us != NO_TIME:
+                is_old = self._now_us - time_us > OLD_US
+                self._vouch(Reading(time_us, self._now_us, is_superseded=is_old), read)
             if second.reads_before:
                 self._rest(moments)
             moments.is_first = False
@@ -243,13 +256,15 @@ class Watcher:
             return False
         return time_us - run.since_us >= self._second.duration_us
 
-    def _fire_run(self, read: Read, is_due: bool = False) -> None:
+    def _fire_run(self, read: Read) -> None:
         run = self._run
         if run is not None:
             run.acted_us = self._now_us
             time_us = min(run.since_us + self._second.duration_us, self._now_us)
-            # A trigger that comes late makes no reading old.
-            self._fire(time_us, read, False, run.until_us if is_due else self._now_us)
+            self._fire(time_us, read, False, self._age_of(run))
+
+    def _age_of(self, run: Run) -> Age:
+        return of_moment(run.until_us - run.since_us - self._second.duration_us)
 
     def _fire_if_due(self, read: Read, is_past: bool) -> None:
         run, second = self._run, self._second
@@ -258,9 +273,8 @@ class Watcher:
         written_us = self._subject.written_us(is_past) if second.silent else 0
         if is_past:
             self._alive_us = written_us
-        elif self._knows_old_data and 0 < written_us < self._alive_us:
-            # An older value that replaces a newer one does not bring the silence forward.
-            run.until_us = max(run.until_us, self._alive_us + second.duration_us)
+        elif self._knows_old_data and written_us not in (0, self._alive_us):
+            self._hear(run, written_us)
         time_us = due_us(second, run, written_us)
         if time_us is None:
             return
@@ -271,48 +285,68 @@ class Watcher:
             is_reported = self._knows_old_data and run.acted_us != 0 and not is_past
             run.acted_us = self._now_us
             if not is_reported:
-                self._fire(time_us, read, False, time_us)
+                self._fire(time_us, read, False, NEWS)
         else:
-            self._fire_run(read, True)
+            self._fire_run(read)
 
-    def _date_run(self, is_past: bool) -> None:
-        """Gives a run that has begun the age of its witness, which its moment need not have."""
-        run, is_undated, self._is_undated = self._run, self._is_undated, False
-        is_waiting = run is not None and run.acted_us == 0
-        if not (is_undated and self._truth and (is_waiting or self._newest >= 0)):
-            return
-        if (reading := self._subject.witness(is_past, True)) is None:
-            return
-        age = Age(reading.age_us, reading.age_us > OLD_US)
-        if not is_waiting:
-            self.ages[self._newest] = age
-        elif run is not None and old_data.unsent(age, self._definition):
-            run.since_us = min(run.since_us, self._now_us - age.age_us)
+    def _hear(self, run: Run, own_us: int) -> None:
+        """Takes a new sign of life. A recent one begins the silence anew, as in protocol 2."""
+        if 0 <= self._now_us - own_us <= OLD_US:
+            run.until_us, run.acted_us = self._now_us + self._second.duration_us, 0
+        elif own_us < self._alive_us:  # it has replaced a newer value
+            run.until_us = max(run.until_us, self._alive_us + self._second.duration_us)
 
-    def _settle_debt(self, moments: Moments) -> None:
-        """Lets the witness vouch for the last firing, or pay what an earlier one owes."""
-        run, rule, watch, subject = self._run, self._definition, self._memory(), self._subject
-        is_borne_out = self._truth and (run is None or run.acted_us != 0)
+    def _is_borne_out(self) -> bool:
+        return self._truth and (self._run is None or self._run.acted_us != 0)
+
+    def _debt(self) -> Debt:
+        """Returns what the last firing owes."""
+        if self._newest >= 0:
+            return old_data.debt_of(self.ages[self._newest], self._definition)
+        return self._memory().debt if self._may_owe else NO_DEBT
+
+    def _ask_witness(self, read: Read, is_past: bool) -> None:
+        """Dates a run that has begun without a sample, or lets a reading bear an old one out."""
+        run, begins, self._is_undated = self._run, self._is_undated, False
+        if not (self._minds_age and self._truth):
+            return
+        if run is not None and run.acted_us == 0:
+            self._date_waiting(run, is_past, begins)
+        elif begins and self._newest >= 0:
+            reading = self._subject.witness(is_past, True)
+            self.ages[self._newest] = NEWS if reading is None else reading.age
+        elif self._debt() != NO_DEBT and (reading := self._subject.witness(is_past, False)):
+            self._vouch(reading, read)
+
+    def _date_waiting(self, run: Run, is_past: bool, begins: bool) -> None:
+        rule = self._definition
+        debt = old_data.debt_of(self._age_of(run), rule)
+        reading = self._subject.witness(is_past, begins) if begins or debt != NO_DEBT else None
+        if reading is None:
+            return
+        age = of_moment(reading.age_us)
+        since_us = run.until_us - self._second.duration_us - age.age_us
+        if old_data.payment(age, debt, rule) is not None:
+            run.since_us = since_us
+        elif begins and old_data.unsent(age, rule):
+            run.since_us = min(run.since_us, since_us)
+
+    def _vouch(self, reading: Reading, read: Read) -> None:
+        """Makes this transaction's last firing as recent as a reading, or pays an earlier debt."""
         if self._newest >= 0:
             age = self.ages[self._newest]
-            if is_borne_out:
-                is_old = old_data.debt_of(age, rule) != NO_DEBT
-                reading = subject.witness(False, False) if is_old else None
-                vouched = Age(age.age_us) if reading is None else reading.age
-                age = Age(min(age.age_us, vouched.age_us), vouched.is_superseded)
-            self.ages[self._newest], watch.debt = age, old_data.debt_of(age, rule)
-        elif is_borne_out and watch.debt != NO_DEBT:
-            reading = subject.witness(False, False)
-            paid = None if reading is None else reading.payment(watch.debt, rule)
-            if reading is not None and paid is not None:
-                self.ages.append(paid)
-                watch.debt = old_data.debt_of(paid, rule)
-                moments.end()
-                moments.is_resting = True
-                subject.fire(reading.time_us, moments.read)
+            is_superseded = age.is_superseded and reading.is_superseded
+            self.ages[self._newest] = Age(min(age.age_us, reading.age_us), is_superseded, age.debt)
+        elif self._may_owe and (paid := reading.payment(self._debt(), self._definition)):
+            self._newest = len(self.ages)
+            self.ages.append(paid)
+            self._subject.fire(reading.time_us, read)
+
+    def _settle_debt(self) -> None:
         # With a dead time it outlasts the run, because the next one may be held back.
-        if not is_borne_out and self._dead_time_us == 0:
-            watch.debt = NO_DEBT
+        debt = self._debt() if self._is_borne_out() or self._dead_time_us else NO_DEBT
+        if self._may_owe or debt != NO_DEBT:
+            self._memory().debt = debt
 
     def _watch_corrected(self, moments: Moments) -> None:
         """Fails if a corrected value begins a run: the samples around it decide on its length."""
@@ -340,7 +374,7 @@ class Watcher:
             if not is_begun:
                 moments.advance()
             if run is not None and self._has_lasted(run, time_us):
-                self._fire_late(run, read)
+                self._fire_late(run, read, time_us)
             if is_begun:
                 moments.advance()
             is_begun = True
@@ -357,26 +391,38 @@ class Watcher:
         if run is None:
             run = Run(time_us, time_us)
             if self._second.duration_us == 0:
-                self._fire_late(run, read)
+                self._fire_late(run, read, time_us)
+        if self._minds_age and run.acted_us != 0:
+            self._pay_late(run, read, time_us)
         run.until_us = time_us
         return None if self._second.reads_before and not self._holds_at_rest(moments) else run
+
+    def _pay_late(self, run: Run, read: Read, time_us: int) -> None:
+        """Lets a further sample of a late run send what the earlier ones were too old for."""
+        earlier, age = of_moment(run.acted_us - run.until_us), of_moment(self._now_us - time_us)
+        run.acted_us = time_us + min(earlier.age_us, age.age_us)
+        debt = old_data.debt_of(earlier, self._definition)
+        if (paid := old_data.payment(age, debt, self._definition)) is not None:
+            self.ages.append(paid)
+            self._subject.fire(time_us, read)
 
     def _join(self, run: Run, later: Run, read: Read) -> None:
         """Continues a late run with one that came before it, as when a logger is read backwards."""
         run.until_us, run.acted_us = later.until_us, run.acted_us or later.acted_us
         if self._has_lasted(run, run.until_us):
-            self._fire_late(run, read)
+            self._fire_late(run, read, run.until_us)
 
-    def _fire_late(self, run: Run, read: Read) -> None:
-        run.acted_us = self._now_us
-        self._fire(run.since_us + self._second.duration_us, read, True, self._now_us)
+    def _fire_late(self, run: Run, read: Read, moment_us: int) -> None:
+        age = of_moment(self._now_us - moment_us)
+        run.acted_us = run.until_us + age.age_us if self._minds_age else self._now_us
+        self._fire(run.since_us + self._second.duration_us, read, True, age)
 
     def _is_in_present_run(self, time_us: int, recent_us: int) -> bool:
         if self._second.is_timed:
             return self._run is not None and time_us >= self._run.since_us
         return time_us >= recent_us and self._was_true()
 
-    def _fire(self, time_us: int, read: Read, is_late: bool, heard_at_us: int) -> None:
+    def _fire(self, time_us: int, read: Read, is_late: bool, age: Age) -> None:
         if self._dead_time_us:
             watch = self._memory()
             for last_us in (watch.fired_us, watch.late_fired_us):
@@ -387,18 +433,15 @@ class Watcher:
                 watch.late_fired_us = time_us
             else:
                 watch.fired_us = time_us
-        self.ages.append(self._age(heard_at_us - time_us, is_late) if self._minds_age else NEWS)
-        self._subject.fire(time_us, read)
-
-    def _age(self, age_us: int, is_late: bool) -> Age:
-        """Returns the age of the next firing, as long as no later reading vouches for it."""
-        age = Age(max(age_us, 0), is_late or age_us > OLD_US)
         if not is_late:
             self._newest = len(self.ages)
-        elif age_us < self._dead_time_us:  # it may hold back a run that begins now
+        elif self._minds_age and self._now_us - time_us < self._dead_time_us:
+            # It may hold back a run that begins now.
             watch, new = self._memory(), old_data.debt_of(age, self._definition)
             watch.debt = Debt(max(watch.debt.unsent_us, new.unsent_us), new.is_unset)
-        return age
+            self._may_owe = True
+        self.ages.append(age if self._minds_age else NEWS)
+        self._subject.fire(time_us, read)
 
     def _is_true(self, read: Read) -> bool:
         try:

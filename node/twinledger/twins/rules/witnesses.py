@@ -3,6 +3,9 @@
 A reading is as old as it was when the ledger heard of it. So it does not matter when a rule gets to
 see it: a trigger that comes late makes no reading old, and one that comes at once makes none new.
 
+A rule has no turn when a related twin or another rule writes. Such an *indirect* reading may have
+replaced a recent one that the rule never saw, so it is old only if that cannot be.
+
 A value that a rule wrote counts as that rule's expression. It is not written again while it stays
 the same, so by its own time no recent reading could ever bear it out.
 """
@@ -14,7 +17,6 @@ from typing import Final, NamedTuple, Protocol, final
 from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read, truth_of
 from twinledger.twins.rules.definitions import Definition, RuleKind, overlap
-from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.expressions import AND, BEFORE, OR, RELATED, Node, related_path
 from twinledger.twins.rules.moments import at_rest
 
@@ -51,8 +53,8 @@ class Reading(NamedTuple):
 
     def payment(self, debt: old_data.Debt, rule: Definition) -> old_data.Age | None:
         """Returns the age of a firing that pays a debt; None if it is too old to pay any."""
-        age = old_data.Age(self.age_us, self.is_superseded or self.is_stale, debt)
-        return age if any(old_data.acts(age, each) for each in rule.actions) else None
+        age = old_data.Age(self.age_us, self.is_superseded or self.is_stale)
+        return old_data.payment(age, debt, rule)
 
 
 class Readings(Protocol):
@@ -60,6 +62,14 @@ class Readings(Protocol):
 
     def read(self, path: str) -> object:
         """Returns the value at a path, or `MISSING`."""
+        ...
+
+    def may_follow(self, path: str) -> bool:
+        """Returns whether the rule may read a path that another rule names."""
+        ...
+
+    def accepted_us(self) -> int:
+        """Returns the time at which the twin's owner accepted the rule, or an earlier one."""
         ...
 
     def reading(self, path: str) -> Reading | None:
@@ -94,19 +104,31 @@ def find_witness(
     """Returns the least old reading that bears a true condition out; None if none does.
 
     Of a `derive`, it is the reading that bears its value out.
-    If a run `begins` because time has passed since the last reading, the clock is that reading.
+    If a run `begins` while none of its readings changes, the clock may be that reading.
     """
     search = _Search(twin, now_us, budget)
     search.run(rule)
     witnesses = _without_heartbeats(rule, search.witnesses)
-    if not witnesses:
-        return None
-    last_us = max([reading.heard_us for _, _, reading in witnesses])
-    if begins and last_us < now_us and search.has_turned_since(last_us):
+    direct = [reading for _, role, reading in witnesses if not role.is_indirect]
+    if begins and search.reads_now and not any(each.is_changed for each in direct):
         return Reading(now_us, now_us)
     # Of those that need each other, the last has made the condition true, or has confirmed it.
-    counted = [it for _, role, it in witnesses if not role.is_joint or it.heard_us == last_us]
-    return min(counted, key=lambda it: (it.age_us, -it.time_us, it.is_superseded, it.is_stale))
+    seen_us = max([each.heard_us for each in direct], default=0)
+    second = rule.second
+    looks_late = second is not None and second.is_timed and not second.is_restless
+    counted = [
+        _least_old(path, it, twin) if role.is_indirect else it
+        for path, role, it in witnesses
+        if not role.is_joint or it.heard_us >= seen_us or (role.is_indirect and looks_late)
+    ]
+    counted.sort(key=lambda it: (it.age_us, -it.time_us, it.is_superseded, it.is_stale))
+    return counted[0] if counted else None
+
+
+def _least_old(path: str, reading: Reading, twin: Readings) -> Reading:
+    """Returns an indirect reading, heard as early as the rule could have missed one like it."""
+    heard_us = min(reading.heard_us, twin.accepted_us()) if _is_series(path) else 0
+    return Reading(reading.time_us, max(reading.time_us, heard_us))
 
 
 def _without_heartbeats(
@@ -129,30 +151,23 @@ class _Search:
 
     Attributes:
         witnesses: The readings that it has reached, with their paths and roles.
+        reads_now: Whether it has reached the clock.
     """
 
     def __init__(self, twin: Readings, now_us: int, budget: Budget) -> None:
         self.witnesses: Final[list[tuple[str, _Role, Reading]]] = []
+        self.reads_now = False
         self._twin: Final = twin
         self._now_us: Final = now_us
         self._budget: Final = budget
         self._parts: Final[list[_Part]] = []
-        self._clocked: Final[list[_Part]] = []
         self._seen: Final[set[tuple[str, _Role]]] = set()
 
     def run(self, rule: Definition) -> None:
         is_when, node = rule.kind is RuleKind.WHEN, rule.expression
-        self._parts.append(_Part(node, is_when or self._truth(node, "", self._now_us), "", _Role()))
+        self._parts.append(_Part(node, is_when or self._truth(node, ""), "", _Role()))
         while self._parts:
             self._visit(self._parts.pop())
-
-    def has_turned_since(self, time_us: int) -> bool:
-        """Returns whether a part that reads `now` may have had another value at an earlier time."""
-        turned = [
-            it.truth is None or self._truth(it.node, it.prefix, time_us) is not it.truth
-            for it in self._clocked
-        ]
-        return any(turned)
 
     def _visit(self, part: _Part) -> None:
         node, truth, prefix, role = part
@@ -166,11 +181,10 @@ class _Search:
             for each in node.arguments:
                 if any(path.startswith(BEFORE) for path in each.paths):  # no step is true at rest
                     self._parts.append(_Part(each, truth, prefix, joint))
-                elif self._truth(each, prefix, self._now_us) is truth:
+                elif self._truth(each, prefix) is truth:
                     self._parts.append(_Part(each, truth, prefix, role))
         else:
-            if node.reads_now:
-                self._clocked.append(part)
+            self.reads_now = self.reads_now or node.reads_now
             paths = _paths(node, prefix)
             for path in paths:
                 is_indirect = role.is_indirect or path.startswith(RELATED)
@@ -181,47 +195,42 @@ class _Search:
             return
         self._seen.add((path, role))
         reading = self._twin.reading(path)
-        if reading is not None and reading.writer is not None:
-            self._follow(path, role, reading, reading.writer)
-        elif reading is not None:
+        if reading is None:
+            if role.is_indirect:  # it may have been deleted a moment ago
+                self.witnesses.append((path, role, Reading(self._now_us, self._now_us)))
+        elif reading.writer is None:
             self.witnesses.append((path, role, reading))
-
-    def _follow(self, path: str, role: _Role, reading: Reading, writer: Definition) -> None:
-        prefix, indirect = path.removesuffix(_own_path(path)), _Role(role.is_joint, True)
-        if not self._can_follow(path, prefix, writer):
+        elif not self._follow(path, role, reading.writer):
             # Nothing could make up for a command that is left out, so this counts as recent.
-            self.witnesses.append((path, indirect, Reading(reading.heard_us, reading.heard_us)))
-            return
-        truth = self._truth(writer.expression, prefix, self._now_us)
-        if writer.kind is RuleKind.DERIVE:
-            self._parts.append(_Part(writer.expression, truth, prefix, role))
-        elif truth is True:
-            self._parts.append(_Part(writer.expression, truth, prefix, indirect))
-        else:
-            is_step = writer.second is not None and writer.second.reads_before
-            if truth is False and not is_step and reading.age_us > old_data.OLD_US:
-                reading = reading._replace(is_superseded=True)
-            self.witnesses.append((path, indirect, reading))
+            recent = Reading(reading.heard_us, reading.heard_us)
+            self.witnesses.append((path, _Role(role.is_joint, True), recent))
+
+    def _follow(self, path: str, role: _Role, writer: Definition) -> bool:
+        """Visits the expression for which a rule wrote a path, if that still bears it out."""
+        prefix, is_when = path.removesuffix(_own_path(path)), writer.kind is RuleKind.WHEN
+        if not self._can_follow(path, prefix, writer):
+            return False
+        truth = self._truth(writer.expression, prefix)
+        if is_when and truth is not True:
+            return False
+        role = _Role(role.is_joint, role.is_indirect or is_when)
+        self._parts.append(_Part(writer.expression, truth, prefix, role))
+        return True
 
     def _can_follow(self, path: str, prefix: str, writer: Definition) -> bool:
         """Returns whether the readings for which a rule wrote a path are known and may be read."""
         own, expression = _own_path(path), writer.expression
         foreign = [it for each in writer.actions if each.relationship for it, _ in each.assignments]
-        if (
+        return not (
             any(overlap(own, each) for each in foreign)
+            or expression.reads_now
             or (writer.second is not None and len(writer.second.silent) > 0)
             or (prefix != "" and any(each.startswith(RELATED) for each in expression.paths))
-        ):
-            return False
-        try:
-            for each in _paths(expression, prefix):
-                self._twin.read(each)
-        except EvaluationError:
-            return False
-        return True
+        ) and all(self._twin.may_follow(each) for each in _paths(expression, prefix))
 
-    def _truth(self, node: Node, prefix: str, time_us: int) -> bool | None:
-        return truth_of(node, at_rest(self._reader(prefix), self._budget), time_us, self._budget)
+    def _truth(self, node: Node, prefix: str) -> bool | None:
+        read = at_rest(self._reader(prefix), self._budget)
+        return truth_of(node, read, self._now_us, self._budget)
 
     def _reader(self, prefix: str) -> Read:
         return lambda path: self._twin.read(prefix + path)

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.execution.chain import START_US
+from tests.support.execution.chain import MAKER, START_US
 from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ruled, samples
 from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopt, reported
 from tests.support.ledger.refusals import refused
-from tests.support.ledger.wire import create, delete_rule, put_rule, relate, set_, update
+from tests.support.ledger.wire import create, delete, delete_rule, put_rule, relate, set_, update
 from tests.support.reference.comparison import Both
-from twinledger.client.operations import trigger_rule
+from twinledger.client.operations import accept_rule, disable_rule, trigger_rule
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.node.services.before_protocol_3 import check_snapshot
@@ -86,6 +86,29 @@ def test_a_backlog_that_is_still_hot_now_stops_the_machine():
     assert did(result) == [[SENT, RAISED]]
 
 
+@pytest.mark.parametrize("duration", ["", "for 2m"])
+@pytest.mark.parametrize(
+    "batches",
+    [
+        [{40: 130, 59: 130, 60: 99}],
+        [{40: 130, 45: 130}, {59: 130, 60: 99}],
+        [{60: 99}, {40: 130, 45: 130, 59: 130}],
+        [{60: 99}, {40: 130, 45: 130}, {58: 130}, {59: 130}],
+    ],
+    ids=["one batch", "two", "live data first", "live data first, then several"],
+)
+def test_a_recent_sample_sends_although_the_run_began_long_ago_and_has_ended(batches, duration):
+    chain = under_3(STOP.replace("then", f"{duration} then"))
+    assert sum(SENT in it for each in batches for it in did(at(chain, 60, live(t=each)))) == 1
+
+
+def test_a_waiting_run_remembers_the_recent_reading_behind_a_derived_value():
+    chain = under_3("when hot for 30m then send stop within 5m", "derive hot = telemetry.t > 100")
+    at(chain, 60, live(t={50: 130}))
+    at(chain, 61, live(t={61: 130}))
+    assert sends(at(chain, 100, live(t={100: 60})))
+
+
 def test_the_first_timely_sample_of_the_run_sends_each_command_that_is_owed_once():
     chain = under_3(f"{STOP} send call within 30m send log within 1d")
     assert did(at(chain, 60, live(t={10: 130}))) == [[RAISED, SENT, "DEADLINE_PASSED"]]
@@ -96,8 +119,10 @@ def test_the_first_timely_sample_of_the_run_sends_each_command_that_is_owed_once
     assert chain.state.get(b"watch/pump/utility/a") is None
 
 
-def test_nothing_is_owed_once_the_run_has_ended():
-    chain = under_3(STOP)
+@pytest.mark.parametrize("edition", [1, 2])
+def test_nothing_is_owed_once_the_run_has_ended(edition):
+    chain = under_3()
+    adopt(chain, f"edition {edition} {STOP}", "a")
     at(chain, 60, live(t={10: 130}))
     assert did(at(chain, 60, live(t={59: 60}))) == []
     assert chain.state.get(b"watch/pump/utility/a") is None
@@ -195,13 +220,12 @@ def tank(**series):
         ["related(feeds).telemetry.t > 100"],
         ["related(feeds).hot", "derive hot = telemetry.t > 100"],
         ["related(feeds).hot", "when telemetry.t > 100 then set hot = true"],
-        ["related(feeds).telemetry.t > 100 && now > timestamp(0)"],
     ],
-    ids=["sample", "derived", "set", "with a clock"],
+    ids=["sample", "derived", "set"],
 )
-def test_a_related_reading_is_as_old_as_it_was_on_arrival(rules, look):
+def test_a_related_sample_is_old_if_it_was_so_when_the_rule_was_accepted(rules, look):
     chain = with_tank(*rules)
-    at(chain, 60, tank(t={54: 130}))
+    at(chain, 60, tank(t={-6: 130}))
     assert did(at(chain, 60, look)) == [["DEADLINE_PASSED"]]
     assert at(chain, 61, TRIGGER).outcome == "RULE_NOT_DUE"
     at(chain, 62, tank(t={62: 130}))
@@ -209,13 +233,14 @@ def test_a_related_reading_is_as_old_as_it_was_on_arrival(rules, look):
     assert at(chain, 91, TRIGGER).outcome == "RULE_NOT_DUE"
     chain = with_tank(*rules)
     at(chain, 60, tank(t={60: 130}))
+    at(chain, 66, tank(t={10: 20}))
     assert did(at(chain, 90, look)) == [[SENT]]
 
 
-@pytest.mark.parametrize(("later", "is_sent"), [(50, False), (65, True)])
+@pytest.mark.parametrize(("later", "is_sent"), [(-50, False), (65, True)])
 def test_a_duration_that_a_related_old_reading_began_sends_only_after_a_recent_one(later, is_sent):
     chain = with_tank("related(feeds).telemetry.t > 100 for 10m")
-    at(chain, 60, tank(t={0: 130}))
+    at(chain, 60, tank(t={-60: 130}))
     at(chain, 60, TRIGGER)
     at(chain, 65, tank(t={later: 130}))
     assert sends(at(chain, 70, TRIGGER)) == is_sent
@@ -232,12 +257,87 @@ def test_a_value_that_a_rule_has_set_is_as_old_as_the_readings_behind_it():
     latch = "when related(feeds).telemetry.t > 100 then set hot = true"
     chain = with_tank("hot for 1m")
     adopt(chain, f"edition 2 {latch}", "latch")
-    at(chain, 60, tank(t={0: 130}))
+    at(chain, 60, tank(t={-60: 130}))
     at(chain, 60, trigger_rule("utility/latch", "pump"))
     at(chain, 60, TRIGGER)
     assert did(at(chain, 61, TRIGGER)) == [["DEADLINE_PASSED"]]
     at(chain, 62, tank(t={62: 130}))
     assert did(at(chain, 62, TRIGGER)) == [[SENT]]
+
+
+@pytest.mark.parametrize(
+    ("condition", "steps"),
+    [
+        ("!has(related(feeds).permit)", [update("tank", delete("permit"))]),
+        ("!has(permit)", [update("pump", delete("permit"))]),
+        (
+            "related(feeds).trip && related(feeds).telemetry.t > 5",
+            [update("tank", set_("trip", True)), tank(t={-30: 9})],
+        ),
+        ("related(cools).permit", [relate("pump", "cools", "tank")]),
+        ("int(now) % 120 < 60 && now > timestamp(first)", []),
+    ],
+    ids=["related deletion", "deletion", "old reading afterwards", "relationship", "clock"],
+)
+def test_an_imported_setting_keeps_back_no_command_that_has_a_recent_cause(condition, steps):
+    chain = with_tank(f"auto && {condition}")
+    at(chain, 1, *[update(each, set_("permit", True)) for each in ("pump", "tank")])
+    at(chain, 2, observed(-500, set_("auto", True), set_("first", START_US // 10**6 + 600)))
+    results = [at(chain, 60, each) for each in (*steps, TRIGGER)] + [at(chain, 61, TRIGGER)]
+    assert sum(sends(each) for each in results if each.committed) == 1
+
+
+def test_a_schedule_goes_on_although_it_was_switched_on_by_a_late_update():
+    window = f"on && (int(now) - {START_US // 10**6}) % 3600 >= 1800"
+    rules = f"when {window} then send stop within 5m", f"derive desired.power = {window}"
+    chain = under_3(*rules, f"derive lit = {window}", "when lit then send stop within 5m")
+    at(chain, 45, observed(30, set_("on", True)))
+    for minute in (70, 100):
+        result = at(chain, minute, update("pump", set_("x", minute)))
+    assert (did(result).count([SENT]), power(chain)) == (2, True)
+
+
+def test_a_value_that_a_rule_has_set_counts_although_an_old_sample_follows_before_the_trigger():
+    rule = "when alarm && telemetry.t > 5 for 1m then send stop within 5m"
+    chain = under_3(rule, "when door then set alarm = true")
+    at(chain, 60, update("pump", set_("door", True)))
+    at(chain, 61, live(t={-30: 9}))
+    assert sends(at(chain, 63, TRIGGER))
+
+
+def test_a_recent_step_sends_although_only_an_old_value_is_true_afterwards():
+    chain = under_3("when telemetry.t - before.telemetry.t > 50 || a then send stop within 5m")
+    at(chain, 50, live(t={50: 0}))
+    assert sends(at(chain, 60, observed(0, set_("a", True)), live(t={60: 60})))
+
+
+def test_a_rule_learns_nothing_of_a_series_behind_a_value_unless_it_may_read_it():
+    chain = under_3("derive hot = telemetry.secret > 100")
+    chain.submit(put_rule("pump", "member:maker", Permission.COMMAND))
+    adopt(chain, "edition 2 when hot then send stop within 5m", "m", by=MAKER)
+    assert sends(at(chain, 60, live(secret={10: 130})))
+    assert not at(chain, 64, live(secret={63: 131})).firings
+
+
+@pytest.mark.parametrize("edition", [1, 2])
+def test_live_data_costs_no_more_work_than_under_protocol_2(edition):
+    def work(protocol):
+        chain = ruled("derive hot = telemetry.t > 100", chain=Both(), protocol=protocol)
+        adopt(chain, f"edition {edition} when hot then send stop within 5m")
+        adopt(chain, f"edition {edition} derive desired.power = hot ? 0 : 1", "power")
+        for minute in (60, 130, 131):
+            at(chain, minute, live(t={minute: minute}))
+            yield chain.second.consumed_work
+
+    assert list(work(3)) == list(work(2))
+
+
+def test_a_debt_ends_with_its_acceptance():
+    chain = under_3(STOP)
+    at(chain, 60, live(t={10: 130}))
+    assert at(chain, 60, disable_rule("utility/a")).committed
+    assert at(chain, 60, accept_rule("utility/a", 1)).committed
+    assert did(at(chain, 61, live(t={61: 130}))) == []
 
 
 def test_a_value_that_the_rule_of_another_twin_has_set_counts_as_recent():
@@ -303,11 +403,12 @@ def test_a_machine_that_starts_is_stopped_if_it_was_last_known_to_be_hot():
     ("batches", "is_set"),
     [
         ([{10: 130, 15: 60}], False),
-        ([{59: 60}, {58: 130}], False),
+        ([{59: 60}, {48: 130}], False),
+        ([{59: 60}, {58: 130}], True),
         ([{10: 130, 15: 131}], True),
         ([{58: 130, 59: 60}], True),
     ],
-    ids=["old", "late", "nothing newer says otherwise", "a live batch"],
+    ids=["old", "late", "late but recent", "nothing newer says otherwise", "a live batch"],
 )
 def test_no_desired_value_is_set_over_newer_readings(batches, is_set):
     chain = under_3(CUT_OUT)
@@ -333,17 +434,12 @@ def test_a_derived_desired_value_follows_the_latest_sample_whatever_comes_late()
     assert power(chain) == 1
 
 
-def test_a_late_sample_sets_no_desired_value_through_a_reported_one():
+def test_a_value_that_a_rule_has_set_counts_as_recent_once_its_condition_has_ended():
     chain = under_3(
-        "when telemetry.t > 100 then set hot = true",
-        "when telemetry.t <= 100 then set hot = false",
-        "derive desired.power = hot ? 0 : 1",
+        "when telemetry.t > 100 then set hot = true", "derive desired.power = hot ? 0 : 1"
     )
-    at(chain, 60, live(t={60: 60}))
-    assert did(at(chain, 60, live(t={30: 130}))) == [["TWIN_UPDATED"], ["VALUE_IS_LATE"]]
-    assert did(at(chain, 61, live(t={61: 60}))) == []
-    assert power(chain) == 1
-    at(chain, 62, live(t={62: 130}))
+    at(chain, 1, update("pump", set_("hot", False)))
+    at(chain, 60, live(t={40: 130, 59: 130, 60: 60}))
     assert power(chain) == 0
 
 
@@ -432,7 +528,15 @@ def test_old_samples_neither_put_off_a_silence_nor_end_it():
     assert raised(at(chain, 401, update("pump", set_("x", 1)))) == []
     assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
     at(chain, 510, live(t={505: 1}))
-    assert raised(at(chain, 566, TRIGGER), START_US) == [("quiet", 565, None)]
+    assert raised(at(chain, 571, TRIGGER), START_US) == [("quiet", 570, None)]
+
+
+def test_a_value_that_a_rule_sets_is_a_sign_of_life_when_it_is_set():
+    beat = "when telemetry.t > 100 then set seen = true"
+    chain = under_3("when silent(seen) for 1h then raise quiet", beat)
+    at(chain, 1, TRIGGER)
+    assert raised(at(chain, 70, live(t={69: 130})))
+    assert raised(at(chain, 131, TRIGGER), START_US) == [("quiet", 130, None)]
 
 
 def test_an_old_update_neither_puts_off_a_silence_nor_brings_it_forward_nor_ends_it():

@@ -72,6 +72,7 @@ class Binding:
     """A rule that binds a twin, and its firings so far.
 
     Attributes:
+        added_us: When its version was added, which is before its acceptance; 0 if not known.
         count: The number of the certain ones.
         left_out: How many of those leave out a command or a desired value.
         old_causes: For each firing whose cause is old, and that the ledger does not disarm, the
@@ -81,6 +82,7 @@ class Binding:
 
     rule_id: str
     definition: Definition
+    added_us: int = 0
     watch: Watch = field(default_factory=Watch)
     count: int = 0
     left_out: int = 0
@@ -137,6 +139,22 @@ class Scene:
 class _Readings:
     read: Read
     reading: Callable[[str], Reading | None]
+    binding: Binding
+    member: str
+
+    def may_follow(self, path: str) -> bool:
+        # Another member's rule may not be allowed to read what the writer may.
+        is_own = self.binding.rule_id.startswith(f"{self.member}/")
+        if not (is_own or path in self.binding.definition.paths):
+            return False
+        try:
+            self.read(path)
+        except EvaluationError:
+            return False
+        return True
+
+    def accepted_us(self) -> int:
+        return self.binding.added_us
 
 
 Effect = tuple["StandIn", Leaves]
@@ -417,7 +435,8 @@ class StandIn:
     ) -> Reading | None:
         """Returns the reading that bears a true condition out."""
         rule, scene = binding.definition, self.scene
-        readings = _Readings(self.reader(leaves), partial(self._reading, rule, before, leaves))
+        reading = partial(self._reading, rule, before, leaves)
+        readings = _Readings(self.reader(leaves), reading, binding, scene.member)
         return find_witness(rule, readings, scene.now_us, scene.budget, begins=begins)
 
     def _reading(
@@ -436,7 +455,7 @@ class StandIn:
         leaf, derives = leaves[key], (it.definition for it in reversed(self.bindings))
         writer = next((it for it in derives if it.path == key), leaf.writer)
         heard_us = 0 if leaf is self._stored.get(key) else now_us
-        # Only a rule of the second edition is sure to have the right to the writer's inputs.
+        # A rule of the first edition needs grants for the writer's inputs.
         if writer is not None and (rule is None or rule.second is None or self.is_partial):
             return Reading(now_us, now_us)
         is_changed = key not in before or before[key].value != leaf.value
