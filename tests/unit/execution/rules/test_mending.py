@@ -188,6 +188,11 @@ def test_series_that_one_part_couples_are_left_to_protocol_2():
     assert chain.outcome(*change({0: 0, 10: 10, 20: 20}, 20, 11)) == "RULE_VIOLATED"
 
 
+def test_a_series_of_a_related_twin_couples_too():
+    chain = meter(CLOSE, f"{RISES} || {NOW} == related(feeds).telemetry.kwh")
+    assert chain.outcome(*change(CLOSE, 20, 102)) == "RULE_VIOLATED"
+
+
 def test_an_earlier_step_excuses_no_write_that_the_latest_sample_breaks():
     chain = meter(CLOSE, f"require ({STRICT[8:]}) && (!has(most) || {NOW} <= most)")
     assert (
@@ -232,12 +237,12 @@ def test_the_recount_of_an_approver_replaces_a_neighbour_that_has_grown():
 
 
 def test_the_recount_of_an_approver_replaces_one_from_before_the_vote():
-    chain, (presenting, correction) = meter(CLOSE, protocol=2), change(CLOSE, 20, 102)
+    chain, (presenting, correction) = meter(CLOSE, protocol=2), change(CLOSE, 20, None)
     assert chain.submit(presenting).committed
     approval = asked(chain, correction)
     answer = operations.approve(approval.number, approval.hash)
     assert upgraded(chain, 3).outcome(answer, by=[MAKER]) == "HOUR_CHANGED"
-    other = recount(hour(CLOSE, 0), SampleChange(PAST_US + 20 * MINUTE_US, 10_200, 103, False))
+    other = recount(hour(CLOSE, 0)[:2])  # it ends in the same digest, but has other changes
     assert chain.outcome(other, answer, by=[MAKER]) == "HOUR_CHANGED"
     assert chain.outcome(presenting, answer, by=[MAKER]) == "COMMITTED"
 
