@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from functools import partial
 
 from tests.support.execution.approval_traffic import founded_later
-from tests.support.execution.chain import MAKER, UTILITY, Chain
-from tests.support.execution.contracts import MINUTE_US, PAST_US, ruled, samples
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain
+from tests.support.execution.contracts import MINUTE_US, PAST_US, at, ruled, samples
 from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.protocol_3 import THEM, US, after, bind, next_seal, root_of, segment
 from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
@@ -147,6 +147,24 @@ def run_witnesses(chain: Chain) -> None:
     expect(chain, "COMMITTED", update("pump", set_("on", True), observed=PAST_US))
 
 
+def run_recent_moments(chain: Chain) -> None:
+    """Recent samples vouch in a batch, a late run and a waiting run, and end a silence."""
+    stop, hot = "then send stop within 5m", "telemetry.t > 100"
+    rules = f"when {hot} {stop}", f"derive hot = {hot}", f"when hot for 30m {stop}"
+    ruled(*rules, f"when silent(telemetry.t) for 10m {stop}", chain=chain, protocol=3)
+    start_us = chain.now_us
+    for minute, values in (
+        (60, {50: 130}),
+        (61, {60: 130, 61: 130}),
+        (100, {70: 130, 80: 60, 81: 130, 99: 130, 100: 60}),
+        (101, {90: 130}),
+        (101, {98: 130}),
+        (120, {119: 60}),
+    ):
+        sent = samples(start_us=start_us, t=values)
+        assert at(chain, (start_us - START_US) / MINUTE_US + minute, sent).committed
+
+
 def run_open_recall(chain: Chain) -> None:
     """A desired value is made up for while a twin is skipped, and old data does not cancel it."""
     then = "then set desired.on = false, bad = true on each includes"
@@ -226,6 +244,7 @@ def chains() -> Iterator[dict[str, object]]:
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
         ("witnesses", begun(), run_witnesses),
+        ("recent moments", begun(), run_recent_moments),
         ("open recall", begun(), run_open_recall),
         ("neighbours", begun(), run_neighbours),
         ("registers", begun(), run_registers),

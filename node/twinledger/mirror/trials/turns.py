@@ -10,9 +10,9 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.values import from_wire, to_wire
 from twinledger.mirror.episodes.conditions import Condition
@@ -122,16 +122,38 @@ class Turn:
         """Decides a `when` of the second edition."""
         step, watch, moments = self.step, self._case.watch, self._moments
         watcher = self._watcher(second)
-        moments.add(second, self._arrivals())
+        moments.add(second, arrivals := self._arrivals())
         watcher.watch(moments)
         moments.end()
         if watcher.error and (step.is_written or not watch.failing):
-            self._add(OutcomeKind.FAILED, step.time_us, moments.read, watcher.error.reason)
+            time_us, read = self._failing_moment(second, arrivals, watcher.error.reason)
+            self._add(OutcomeKind.FAILED, time_us, read, watcher.error.reason)
         watch.failing = second.is_timed and watcher.error is not None
         if step.is_written and not (second.is_timed or self.acts):
             past = self.past()
             if past and watcher.holds(past) and watcher.holds(at_rest(self.read, self.budget)):
                 self._case.counts.stayed_true += self._case.includes(step.time_us)
+
+    def _failing_moment(
+        self, second: Second, arrivals: dict[str, Arrivals], reason: str
+    ) -> tuple[int, Read]:
+        """Returns the time and values of the first sample that gives a reason, or of the end."""
+        budget = deciding.transaction_budget(self._case.limits)
+        moments = Moments(self.read, self._earlier, budget)
+        condition, now_us = self._rule.expression, self.step.now_us
+        with suppress_codes(Code.RULE_TOO_COSTLY):
+            moments.add(second, arrivals)
+            for begin in (moments.begin_late, moments.begin_fresh):
+                begin()
+                while (time_us := moments.next_us) != NO_TIME:
+                    moments.advance()
+                    try:
+                        is_true = deciding.is_true(condition, moments.read, now_us, budget)
+                    except EvaluationError:
+                        return time_us, moments.read
+                    if is_true and reason.endswith(UNKNOWN_DURATION):
+                        return time_us, moments.read
+        return self.step.time_us, self._moments.read
 
     def first_when(self) -> None:
         """Decides a `when` of the first edition."""
@@ -224,7 +246,9 @@ class Turn:
         self._add(OutcomeKind.REJECTED, self.step.time_us, self._moments.read, error.summary)
 
     def _watcher(self, second: Second) -> Watcher:
-        return Watcher(self._rule, second, self, self.step.now_us, self.budget, self._case.protocol)
+        # A replay leaves nothing out for its age, so no later sample may make up for anything.
+        protocol = self._case.protocol if second.silent else 2
+        return Watcher(self._rule, second, self, self.step.now_us, self.budget, protocol)
 
     def _arrivals(self) -> dict[str, Arrivals]:
         """Returns the step's samples, in batches as the ledger's operations leave them."""

@@ -308,7 +308,8 @@ def test_a_value_that_a_rule_has_set_counts_although_an_old_sample_follows_befor
 def test_a_recent_step_sends_although_only_an_old_value_is_true_afterwards():
     chain = under_3("when telemetry.t - before.telemetry.t > 50 || a then send stop within 5m")
     at(chain, 50, live(t={50: 0}))
-    assert sends(at(chain, 60, observed(0, set_("a", True)), live(t={60: 60})))
+    assert not sends(at(chain, 59, observed(0, set_("a", True))))
+    assert sends(at(chain, 60, live(t={60: 60})))
 
 
 def test_a_rule_learns_nothing_of_a_series_behind_a_value_unless_it_may_read_it():
@@ -330,6 +331,16 @@ def test_live_data_costs_no_more_work_than_under_protocol_2(edition):
             yield chain.second.consumed_work
 
     assert list(work(3)) == list(work(2))
+
+
+def test_a_related_value_from_a_hidden_series_counts_as_recent():
+    chain = with_tank("false", "derive hot = telemetry.t > 100 || telemetry.secret > 100")
+    for path in ("reported/hot", "telemetry/t"):
+        chain.submit(put_rule("tank", "member:maker", Permission.READ, path=path))
+    chain.submit(put_rule("pump", "member:maker", Permission.COMMAND))
+    adopt(chain, "edition 2 when related(feeds).hot then send stop within 5m", "m", by=MAKER)
+    at(chain, 60, tank(t={-60: 130}, secret={60: 130}))
+    assert sends(at(chain, 61, trigger_rule("maker/m", "pump")))
 
 
 def test_a_debt_ends_with_its_acceptance():

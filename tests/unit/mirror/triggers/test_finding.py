@@ -440,7 +440,7 @@ def test_a_command_that_is_owed_needs_one_trigger_after_a_recent_related_reading
     plant.create("pump")
     plant.write(op.create_twin("tank"), op.relate("pump", "feeds", "tank"))
     plant.adopt("when related(feeds).telemetry.t > 0 then send stop within 5s")
-    for second, delay in ((20, 10), (40, 10), (60, 0), (80, 0)):
+    for second, delay in ((20, 900), (40, 900), (60, 0), (80, 0)):
         plant.run_until(second)
         plant.write(op.record("tank", {"t": [(Timestamp(plant.now_us - delay * SECOND_US), 1.0)]}))
     plant.run_until(300)

@@ -145,13 +145,7 @@ class _Readings:
     def may_follow(self, path: str) -> bool:
         # Another member's rule may not be allowed to read what the writer may.
         is_own = self.binding.rule_id.startswith(f"{self.member}/")
-        if not (is_own or path in self.binding.definition.paths):
-            return False
-        try:
-            self.read(path)
-        except EvaluationError:
-            return False
-        return True
+        return is_own or path in self.binding.definition.paths
 
     def accepted_us(self) -> int:
         return self.binding.added_us
