@@ -46,13 +46,13 @@ async def may_be_open(writer: Writer, twin: Twin, name: str, through: int, last:
     rules = [it for it in versions if _raises(it, twin.id, name)]
     if not rules or twin.private_series or last.is_dated:
         return bool(rules)
-    if not is_recent and any(map(_needs_no_write, rules)):
+    if not is_recent and any(_needs_no_write(it, last) for it in rules):
         return True
     if twin.version <= after:
         return False
     async with aclosing(writer.reads.history(twin_requests.history(twin.id, after))) as updates:
         async for update in updates:
-            if any(_may_meet(it, update) for it in rules):
+            if any(_may_meet(it, update, _shows_in_values(it, twin, last)) for it in rules):
                 return True
             if update.version >= twin.version:
                 break
@@ -79,13 +79,22 @@ def _raises(rule: Definition, twin_id: str, name: str) -> bool:
     return name in names or (name == NOTICE_FAILED and rule.kind is not RuleKind.REQUIRE)
 
 
-def _needs_no_write(rule: Definition) -> bool:
-    """An episode that has begun in a dead time becomes an alarm when that ends."""
+def _needs_no_write(rule: Definition, last: Closing) -> bool:
+    """An episode from before a closing becomes an alarm when its duration or a dead time ends."""
     second = rule.second
-    return bool(rule.dead_time_us or (second and (second.is_restless or second.in_total)))
+    if second and second.is_restless:
+        return True
+    return last != NO_CLOSING and bool(rule.dead_time_us or (second and second.duration_us))
 
 
-def _may_meet(rule: Definition, update: TwinUpdate) -> bool:
+def _shows_in_values(rule: Definition, twin: Twin, last: Closing) -> bool:
+    """Before a closing, a duration may have begun, or a migration may have changed the unit."""
+    has_own_units = not twin.model or rule.scope == f"model/{twin.model}"
+    is_at_once = not (rule.second and rule.second.duration_us)
+    return rule.kind is RuleKind.WHEN and (last == NO_CLOSING or (has_own_units and is_at_once))
+
+
+def _may_meet(rule: Definition, update: TwinUpdate, shows_in_values: bool) -> bool:
     """Returns False if an update can neither make a rule's condition true nor make it fail."""
     if update.kind not in _WRITES:
         return update.kind not in _IDLE
@@ -99,9 +108,7 @@ def _may_meet(rule: Definition, update: TwinUpdate) -> bool:
     ]
     for key, values in written:
         if any(key in leaf_keys(it) or it in leaf_keys(key) for it in own_paths(paths)):
-            is_only_input = (
-                rule.kind is RuleKind.WHEN and len(paths) == 1 and key in leaf_keys(paths[0])
-            )
+            is_only_input = shows_in_values and len(paths) == 1 and key in leaf_keys(paths[0])
             if not (is_only_input and values and all(_is_false(rule, key, it) for it in values)):
                 return True
     return False

@@ -166,3 +166,16 @@ def test_a_missed_alarm_can_be_closed_after_its_rule_was_relaxed_and_disabled(mi
         ledger.rules.disable("silo")
         ledger.twins.close_alarm("silo", "smoulders")
     await_open(mirror, "silo")
+
+
+def test_an_alarm_that_a_cool_reading_completes_after_a_closing_can_be_closed(mirror: MirrorRun):
+    with ledger_of(mirror) as ledger:
+        excursion(mirror, "keg", 0, 9.5)
+        start_us = START_US + 60 * MINUTE_US
+        ledger.twins.record("keg", {"heat": [(start_us, 11.0), (start_us + MINUTE_US, None)]})
+        await_open(mirror, "keg", 9.5)
+        ledger.twins.close_alarm("keg", "warm")
+        ledger.twins.record("keg", {"heat": [(start_us + 12 * MINUTE_US, 4.0)]})
+        until(lambda: rest(mirror, "/alarms?twin=keg&name=warm")["items"], "the next alarm opens")
+        ledger.twins.close_alarm("keg", "warm")
+        until(lambda: not rest(mirror, "/alarms?twin=keg&name=warm")["items"], "it is closed")

@@ -152,7 +152,9 @@ def _total(trial: Trial) -> str:
     total = f"It would have {verb} {phrases.plural(trial.count - trial.failures, one, many)}"
     if trial.failures:
         total += f" and failed {phrases.plural(trial.failures, 'time')}"
-    if not (trial.complete or trial.count):
+    if over := trial.twins_over_total:
+        total += f", and its total opens an alarm on {phrases.plural(over, 'twin')}"
+    elif not (trial.complete or trial.count):
         return "Not checked" + (
             " in full. It would not have acted in the rest." if trial.replayed else "."
         )
@@ -173,7 +175,7 @@ def _episode_lines(trial: Trial) -> Iterator[str]:
             figures.append(f"peak {phrases.rounded(it.peak)} {it.unit}".rstrip())
         figures += [phrases.plural(it.gaps, "gap")] * (it.gaps > 0)
         if not it.lasted and over_total is None:
-            figures.append("too short")
+            figures.append("too short" + " so far" * (it.end_us is None))
         elif not it.confirmed:
             figures.append("unconfirmed")
         yield f"  {_stretch(it)}: {', '.join(figures)}"

@@ -72,6 +72,16 @@ def height_at(view: View, time_us: int) -> int:
     return int(rows[0][0]) if rows else 0
 
 
+def with_heights(view: View, track: Track, it: Episode) -> Episode:
+    """Gives an episode that the clock has begun the block of the readings that hold in it."""
+    condition = track.inputs.condition
+    if it.height or condition.silent or not condition.reads_now:
+        return it
+    wanted = [Lookup(each, 0, it.start_us, False) for each in track.inputs.sources]
+    height = max((each[3] for own in nearest(view, wanted, -1) for each in own), default=0)
+    return it._replace(height=height, first_height=height, last_height=height)
+
+
 def corrected_height(view: View, track: Track, from_us: int, to_us: int) -> int:
     """Returns the last block that corrected a sample which bears on a period, or 0.
 

@@ -153,7 +153,8 @@ class _Period:
             from_us, to_us = min(spans)[0], max(it[1] for it in spans)
         self._from_us, self._layer = from_us, layers[0]
         self._current, self._recorded = (
-            [it for it in each if it.state == State.HELD] for each in (both[0], both[-1])
+            [lookups.with_heights(table.view, track, it) for it in each if it.state == State.HELD]
+            for each in (both[0], both[-1])
         )
 
     def _stored(self, from_us: int, to_us: int) -> list[Alarm]:

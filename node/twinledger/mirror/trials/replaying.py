@@ -52,6 +52,7 @@ _TWIN_WORK: Final = 4_500
 _SPARE_SECONDS: Final = 3.0
 """A trial on a busy machine ends so long before its query's time limit."""
 _HIDDEN_MAP: Final = "you may not read a map that could hold a value"
+_HIDDEN_UPDATES: Final = "it may also reject updates that you may not read"
 
 
 def try_rule(
@@ -99,6 +100,8 @@ def try_rule(
     member, protocol = member or view.reader.member, consortium.protocol_in_force(view)
     report = Report(Condition(definition), member, each_sample, limit, view.history_from, protocol)
     replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
+    if twin_id is None and (models := _models(view, definition)) is not None:
+        report.sees_all, report.migrated = view.visibility.whole, _migrated(view, models, period)
     for each in _twin_ids(view, definition, twin_id):
         if not replay.add_twin(view.twin(each).twin_id):
             break
@@ -128,6 +131,16 @@ def _twin_ids(view: View, definition: Definition, only: str | None) -> Sequence[
     query = select(twin_id).where(schema.twins.c.model.in_(models), rights.sees(view, twin_id))
     query = query.order_by(twin_id).limit(WORK_MAX // _TWIN_WORK + 1)
     return [row.twin_id for row in view.rows(query)]
+
+
+def _migrated(view: View, models: frozenset[str], period: Period) -> int:
+    """Counts the visible twins that have had one of some models, and may have in a period."""
+    twin, change = schema.twins.c, schema.changes.c
+    own = select(change.version).where(change.twin_id == twin.twin_id, change.key == "model")
+    query = select(func.count()).where(twin.model.not_in(models), rights.sees(view, twin.twin_id))
+    since = own.where(change.version > 1, change.block_time_us >= period.from_us)
+    had_one = own.where(change.text.in_(models))
+    return int(view.scalar(query.select_from(schema.twins).where(since.exists(), had_one.exists())))
 
 
 class _Replay:
@@ -187,6 +200,9 @@ class _Replay:
             report.blind, report.blind_notes = report.blind + 1, gaps.extra_warnings(view)
             return
         report.twins += 1
+        reads_all = view.visibility.reads_all_of(TwinId(twin_id))
+        if self._rule.kind is RuleKind.REQUIRE and not reads_all:
+            report.counts.unchecked.add(_HIDDEN_UPDATES)
         report.private += bool(private)
         report.lacking += bool(gaps.of_fleet(view, private, period))
         report.closed_to_rule += not self._rule_reads(twin_id, inputs)
@@ -260,13 +276,14 @@ class _Replay:
         condition = self._condition
         if {*self._paths} != {*condition.paths}:
             inputs = self._inputs(twin_id, condition.paths) or inputs
-        every, is_whole = history.episodes(self._view, inputs, self._period, self._episode_work)
+        period = self._period._replace(from_us=0) if condition.in_total else self._period
+        every, is_whole = history.episodes(self._view, inputs, period, self._episode_work)
         self._report.cut_episodes += not is_whole
         path = condition.peak_path
         key = related_path(path)[1] if path.startswith(RELATED) else path
         unit = next((it.unit for it in inputs.sources if it.key == key), "")
         self._report.add_episodes(twin_id, unit, every, self._period)
-        return every
+        return [it for it in every if it.overlaps(*self._period)]
 
     def _case(self, twin_id: str, inputs: Inputs, course: Course) -> Case:
         view, path, report = self._view, self._rule.path, self._report

@@ -59,6 +59,8 @@ class Report:
         by_episodes: The twins among `by_own_times` whose episodes decide when the rule fires.
         corrections: Those that the replay takes as if the samples had been right from the start.
         other_units: The twins that were replayed as recorded, and whose units have changed.
+        sees_all: Whether the reader sees every twin that the rule is for.
+        migrated: The twins that had its model, and were migrated since the period began.
         hidden: The twins whose inputs the reader may not read.
         closed_to_rule: Those whose inputs the rule could not read.
         private: Those with a private input, which were replayed as if the ledger could see it.
@@ -88,6 +90,8 @@ class Report:
     failures: int = 0
     corrections: int = 0
     other_units: int = 0
+    sees_all: bool = True
+    migrated: int = 0
     hidden: int = 0
     closed_to_rule: int = 0
     private: int = 0
@@ -100,19 +104,21 @@ class Report:
     def add_episodes(
         self, twin_id: str, unit: str, every: Sequence[Episode], period: Period
     ) -> None:
-        """Takes a twin's episodes, and the stretches that were not checked."""
+        """Takes a twin's episodes and unchecked stretches; for a total, the earlier ones too."""
         left_us = self.condition.duration_us if self.condition.in_total else 0
         for it in every:
             if it.state != State.HELD:
                 self.counts.unchecked.update([it.reason] * (it.state == State.UNKNOWN))
                 start_us, end_us = max(it.start_us, period.from_us), min(it.to_us, period.to_us)
                 end = end_us if end_us < END_US else None
-                if len(self.not_checked) < self.limit:
+                if start_us < end_us and len(self.not_checked) < self.limit:
                     self.not_checked.append(UncheckedStretch(twin_id, start_us, end, it.reason))
                 continue
             if 0 < left_us <= it.held_us:
                 self.totals.append((twin_id, it.start_us + left_us))
             left_us -= it.held_us
+            if not it.overlaps(*period):
+                continue
             self.episode_counts[it.lasted] += 1
             if len(self.episodes[it.lasted]) < self.limit:
                 self.episodes[it.lasted].append(_listed(twin_id, unit, it))
@@ -155,6 +161,8 @@ class Report:
             how = f"{self.by_own_times:,} with {how}, and the others as recorded"
         yield f"Replayed {plural(replayed, 'transaction')} of {twins}, {how}."
         yield "The period goes by the readings' own times, not by when they were recorded."
+        if self.twins and not self.sees_all:
+            yield "It covers only the twins that you may see."
         yield from self._totals()
         if self.private:
             alarms = " Their readers would get its alarms." * bool(self.condition.names)
@@ -250,10 +258,15 @@ class Report:
             some = ", among them" if counts.in_dead_time > len(counts.held_back) else ":"
             times = "; ".join(f"{moment(time_us)}, {twin}" for twin, time_us in counts.held_back)
             held_back = plural(counts.in_dead_time, "firing")
-            yield f"The dead time would have held back {held_back}{some} {times}."
+            alarm = " An episode that outlasts it is still an alarm." * bool(self.condition.names)
+            yield f"The dead time would have held back {held_back}{some} {times}.{alarm}"
 
     def gaps(self) -> Iterator[str]:
         """Yields a sentence for each part of the period that was not judged."""
+        if not (self.sees_all or self.twins or self.hidden or self.blind):
+            yield "Not checked: you may see no twin of this model."
+        if self.migrated:
+            yield f"Not checked: {plural(self.migrated, 'twin')} with another model today."
         if self.hidden:
             yield f"Not checked: {plural(self.hidden, 'twin')} whose inputs you may not read."
         if self.blind:

@@ -193,3 +193,15 @@ def test_an_action_that_fails_on_a_null_is_trouble_and_a_dropout_is_none(public,
     public.send([(1, 4.0), (2, None), (3, 4.0)])
     public.send(spell(4, 2))
     assert {it.name for it in public.alarms()} == names
+
+
+@pytest.mark.parametrize("is_under_the_rule", [True, False])
+def test_an_episode_that_the_clock_begins_between_two_readings_is_an_alarm(box, is_under_the_rule):
+    steps = [
+        lambda: box.adopt("when telemetry.heat > 8 && int(now) % 86400 < 3600 then raise night"),
+        lambda: box.send([(0, 12.0), (200, 4.0)]),
+    ]
+    for step in steps if is_under_the_rule else reversed(steps):
+        step()
+    box.settle(1)
+    assert [it.start_us for it in box.alarms() if not it.firings] == [at(30)] * is_under_the_rule

@@ -7,6 +7,7 @@ import pytest
 from tests.support.execution.chain import MAKER, key_proof, signer
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import WARM, Watched, at
+from tests.support.twins.build import model, telemetry
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
@@ -168,3 +169,33 @@ def test_a_map_that_the_reader_may_not_read_is_not_taken_for_absent(world):
     other = tried(world, body, by=GUEST)
     assert (tried(world, body).count, other.count, other.complete) == (1, 0, False)
     assert other.episodes == ()
+
+
+def test_a_total_counts_the_time_before_the_period(world):
+    world.send(SPELLS)
+    trial = tried(world, "when heat > 8 for 17m in total then raise spoilt", at(24))
+    assert (trial.twins_over_total, [it.start_us for it in trial.episodes]) == (1, [at(25), at(60)])
+
+
+def test_a_failure_in_a_batch_names_the_reading_that_caused_it(world):
+    world.send([(0, 5.0), (5, None), (10, 6.0)])
+    (outcome,) = tried(world, as_recorded=True).outcomes
+    assert (outcome.verdict, outcome.time_us, outcome.inputs[0].after) == ("failed", at(5), None)
+
+
+def test_a_twin_that_had_the_model_in_the_period_is_reported_as_not_checked(world):
+    world.send(SPELLS)
+    world.run(op.register_model(model(other := "dtmi:utility:Box;1", telemetry("heat", "double"))))
+    world.run(op.Operation(migrate_twin={"twin_id": "box", "model": other}))
+    assert "1 twin with another model" in tried(world).notes[-1]
+    assert tried(world, since_us=world.chain.now_us + MINUTE_US).complete
+
+
+def test_a_reader_of_a_part_is_not_told_that_nothing_would_be_rejected(world):
+    key = signer(GUEST).key.public_key
+    admit = op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST))
+    world.run(admit, by=[MAKER])
+    assert "no twin of this model" in tried(world, by=GUEST).notes[-1]
+    grant = op.rule(f"identity:{GUEST}", [Permission.READ], path="reported/limit")
+    world.run(op.update_twin("box", set={"limit": 7}), op.put_rule("box", grant))
+    assert not tried(world, "require !has(reported.limit) || limit < 8", by=GUEST).complete
