@@ -11,7 +11,6 @@ from tests.support.reference.second_implementation import (
     RejectedError,
     decode,
     encode,
-    get,
 )
 from tests.support.reference.second_rules import MISSING, Rule, WithRules
 from tests.support.reference.second_turns import (
@@ -115,10 +114,7 @@ class Search(Turn):
         return min(counted, key=lambda it: (it.age, -it.time, *it[2:4]), default=None)
 
     def at_best(self, reading: Witness) -> Witness:
-        owner, name = self.ledger.record_of(self.rule.twin_id)["owner"], self.rule.version
-        record = get(self.ledger.state, f"acceptance/{name.split('@')[0]}/{owner}")
-        accepted = int(record["origin"]["block_time"]) if record and reading.is_series else 0
-        return Witness(reading.time, max(reading.time, min(reading.heard, accepted)))
+        return Witness(reading.time, reading.heard if reading.is_series else reading.time)
 
     def truth(self, flat: list[Any], prefix: str) -> bool | None:
         value = self.ledger.evaluate(flat, Prefixed(self, prefix))

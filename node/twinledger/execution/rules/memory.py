@@ -146,10 +146,6 @@ class _Readings:
             return False
         return True
 
-    def accepted_us(self) -> int:
-        record = records.find_acceptance(self._state, self._rule.full_name, self._access.owner)
-        return 0 if record is None else record.origin.block_time_us
-
     def reading(self, path: str) -> Reading | None:
         leaf, earlier = self._present.readable_leaf(path), self._earlier.readable_leaf(path)
         if leaf is None:  # a deletion has no time of its own

@@ -3,8 +3,9 @@
 A reading is as old as it was when the ledger heard of it. So it does not matter when a rule gets to
 see it: a trigger that comes late makes no reading old, and one that comes at once makes none new.
 
-A rule has no turn when a related twin or another rule writes. Such an *indirect* reading may have
-replaced a recent one that the rule never saw, so it is old only if that cannot be.
+A rule has no turn when a related twin or another rule writes. If such an *indirect* reading is a
+property, it may have replaced a recent value that the rule never saw, so it counts as recent. A
+series has had no sample that is newer than its latest.
 
 A value that a rule wrote counts as that rule's expression. It is not written again while it stays
 the same, so by its own time no recent reading could ever bear it out.
@@ -68,10 +69,6 @@ class Readings(Protocol):
         """Returns whether the rule may read a path that another rule names."""
         ...
 
-    def accepted_us(self) -> int:
-        """Returns the time at which the twin's owner accepted the rule, or an earlier one."""
-        ...
-
     def reading(self, path: str) -> Reading | None:
         """Returns the reading that holds a path, or its deletion by the present transaction."""
         ...
@@ -117,7 +114,7 @@ def find_witness(
     second = rule.second
     looks_late = second is not None and second.is_timed and not second.is_restless
     counted = [
-        _least_old(path, it, twin) if role.is_indirect else it
+        _indirect(path, it) if role.is_indirect else it
         for path, role, it in witnesses
         if not role.is_joint or it.heard_us >= seen_us or (role.is_indirect and looks_late)
     ]
@@ -125,9 +122,9 @@ def find_witness(
     return counted[0] if counted else None
 
 
-def _least_old(path: str, reading: Reading, twin: Readings) -> Reading:
-    """Returns an indirect reading, heard as early as the rule could have missed one like it."""
-    heard_us = min(reading.heard_us, twin.accepted_us()) if _is_series(path) else 0
+def _indirect(path: str, reading: Reading) -> Reading:
+    """Returns a reading as it counts if the rule has no turn when it is written."""
+    heard_us = reading.heard_us if _is_series(path) else 0
     return Reading(reading.time_us, max(reading.time_us, heard_us))
 
 

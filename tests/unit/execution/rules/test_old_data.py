@@ -223,9 +223,9 @@ def tank(**series):
     ],
     ids=["sample", "derived", "set"],
 )
-def test_a_related_sample_is_old_if_it_was_so_when_the_rule_was_accepted(rules, look):
+def test_a_related_sample_is_as_old_as_it_was_at_its_series_last_write(rules, look):
     chain = with_tank(*rules)
-    at(chain, 60, tank(t={-6: 130}))
+    at(chain, 60, tank(t={40: 130}))
     assert did(at(chain, 60, look)) == [["DEADLINE_PASSED"]]
     assert at(chain, 61, TRIGGER).outcome == "RULE_NOT_DUE"
     at(chain, 62, tank(t={62: 130}))
@@ -233,8 +233,12 @@ def test_a_related_sample_is_old_if_it_was_so_when_the_rule_was_accepted(rules, 
     assert at(chain, 91, TRIGGER).outcome == "RULE_NOT_DUE"
     chain = with_tank(*rules)
     at(chain, 60, tank(t={60: 130}))
-    at(chain, 66, tank(t={10: 20}))
+    at(chain, 64, tank(t={10: 20}))
     assert did(at(chain, 90, look)) == [[SENT]]
+    chain = with_tank(*rules)
+    at(chain, 60, tank(t={60: 130}))
+    at(chain, 66, tank(t={10: 20}))
+    assert did(at(chain, 90, look)) == [["DEADLINE_PASSED"]]
 
 
 @pytest.mark.parametrize(("later", "is_sent"), [(-50, False), (65, True)])

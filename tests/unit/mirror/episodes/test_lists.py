@@ -203,7 +203,7 @@ def test_a_command_that_old_readings_keep_back_is_trouble_unless_it_soon_follows
 def test_a_command_that_a_trigger_leaves_out_is_trouble_without_a_further_reading(public):
     public.run(op.create_twin("tank"), op.relate("box", "feeds", "tank"))
     public.adopt("when related(feeds).telemetry.heat > 8 then send stop within 5m")
-    public.record("tank", "heat", [(at(wait(public, 60) - 80), 12.0)])
+    public.record("tank", "heat", [(at(wait(public, 60) - 20), 12.0)])
     public.settle()
     public.run(op.trigger_rule(RULE, "box"))
     public.settle()

@@ -14,7 +14,7 @@ from twinledger.client.plans.consequences.cache import RuleCache, read_along
 from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
 from twinledger.client.plans.rehearsing.stand_in import Binding, Leaves, Scene, StandIn, is_silent
 from twinledger.client.reading import twin_requests, twin_rules
-from twinledger.client.records.rules import RuleRecord, RuleVersion
+from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
@@ -214,11 +214,7 @@ class Cast:
         distinct = {each.id: each for each in rules}.values()
         # The ledger runs a model's rules before the twin's own.
         ordered = sorted(distinct, key=lambda each: (bool(each.definition.twin_id), each.name))
-        bindings = [
-            Binding(it.id, self._definition(it), _added_us(it))
-            for it in ordered
-            if it.kind != "require"
-        ]
+        bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
         twin.rebind(bindings)
         for each in bindings if steps else ():
             for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
@@ -312,7 +308,3 @@ class Cast:
 
 def _newest(old: Leaves, new: Leaves) -> Leaves:
     return {**old, **{key: it for key, it in new.items() if it.time_us >= old.get(key, it).time_us}}
-
-
-def _added_us(rule: RuleVersion) -> int:
-    return rule.origin.block_time_us if isinstance(rule, RuleRecord) else 0

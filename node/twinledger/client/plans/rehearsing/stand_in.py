@@ -72,7 +72,6 @@ class Binding:
     """A rule that binds a twin, and its firings so far.
 
     Attributes:
-        added_us: When its version was added, which is before its acceptance; 0 if not known.
         count: The number of the certain ones.
         left_out: How many of those leave out a command or a desired value.
         old_causes: For each firing whose cause is old, and that the ledger does not disarm, the
@@ -82,7 +81,6 @@ class Binding:
 
     rule_id: str
     definition: Definition
-    added_us: int = 0
     watch: Watch = field(default_factory=Watch)
     count: int = 0
     left_out: int = 0
@@ -146,9 +144,6 @@ class _Readings:
         # Another member's rule may not be allowed to read what the writer may.
         is_own = self.binding.rule_id.startswith(f"{self.member}/")
         return is_own or path in self.binding.definition.paths
-
-    def accepted_us(self) -> int:
-        return self.binding.added_us
 
 
 Effect = tuple["StandIn", Leaves]
