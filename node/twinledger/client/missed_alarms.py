@@ -8,9 +8,10 @@ from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.rule_pages import rule_page
-from twinledger.client.records.twins import Action, Twin, TwinUpdate
+from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import MINUTE_US
+from twinledger.twins.records import Action
 from twinledger.twins.rules.deciding import NOTICE_FAILED, Budget, entry_at, leaf_keys, truth_of
 from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, twin_scope
 from twinledger.twins.rules.expressions import own_paths

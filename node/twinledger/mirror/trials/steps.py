@@ -51,6 +51,7 @@ class Write(NamedTuple):
     column: str
     value: object
     role: Role = Role.WRITTEN
+    is_by_rule: bool = False
 
 
 class Step(NamedTuple):
@@ -94,6 +95,7 @@ class Values:
     columns: dict[str, object] = field(default_factory=dict)
     own_us: dict[str, int] = field(default_factory=dict)
     written_us: dict[str, int] = field(default_factory=dict)
+    by_rules: set[str] = field(default_factory=set)
 
     def get(self, column: str) -> object:
         """Returns a column's value, or MISSING."""
@@ -105,7 +107,8 @@ class Values:
 
     def after(self, writes: Iterable[Write], now_us: int) -> tuple["Values", list[Write]]:
         """Returns the values after some writes, and those as the ledger would store them."""
-        result, stored = Values({**self.columns}, {**self.own_us}, {**self.written_us}), []
+        result = Values({**self.columns}, {**self.own_us}, {**self.written_us}, {*self.by_rules})
+        stored = []
         for it in writes:
             write, column, is_sample = it, it.column, is_series(it.column)
             value: Any = it.value
@@ -115,6 +118,7 @@ class Values:
             if it.role is Role.LATEST or (it.role is Role.WRITTEN and is_newest):
                 result.columns[column], result.own_us[column] = write.value, it.time_us
             result.written_us[column] = now_us
+            (result.by_rules.add if it.is_by_rule else result.by_rules.discard)(column)
             stored.append(write)
         return result, stored
 

@@ -178,7 +178,8 @@ class _Timeline:
             self.work.left -= QUERY_WORK
             past = past_values.value_at(self.view, self.twin_id, key, version)
             self.work.charge_for(past.value)
-            yield Step(self.block_time_us(past.version), past.time_us, self._writes(key, past))
+            row, writes = self._update(past.version), self._writes(key, past)
+            yield Step(row.block_time_us if row else 0, past.time_us, _by(row, writes))
 
     def steps(
         self, versions: range, *, is_own: bool
@@ -192,7 +193,7 @@ class _Timeline:
                 return steps, position
             count = self._causes(rows) if is_own else 0
             for part, is_written in ((rows[:count], True), (rows[count:], False)):
-                written = [it for row in part for it in writes.get(row.version, ())]
+                written = [it for row in part for it in _by(row, writes.get(row.version, []))]
                 if written or (part and is_written and is_listed):
                     step = _step(part[-1], written, is_written=is_written)
                     steps.append((position, step if is_own else step._replace(update=None)))
@@ -299,6 +300,12 @@ class _Timeline:
     def _reads_all(self) -> bool:
         """Returns whether the reader may know of the updates that wrote none of the sources."""
         return self.view.visibility.reads_all_of(TwinId(self.twin_id))
+
+
+def _by(update: Any, writes: list[Write]) -> list[Write]:
+    """Marks the writes of an update that a rule has made."""
+    is_by_rule = update is not None and is_rule_version(update.authors)
+    return [it._replace(is_by_rule=True) for it in writes] if is_by_rule else writes
 
 
 def _sample(row: Row[Any]) -> PastValue:

@@ -253,7 +253,7 @@ class Turn:
     def _arrivals(self) -> dict[str, Arrivals]:
         """Returns the step's samples, in batches as the ledger's operations leave them."""
         batches = defaultdict[str, list[Detail]](list)
-        for time_us, key, value, role in self._writes:
+        for time_us, key, value, role, _ in self._writes:
             if not is_own_sample(key):
                 continue
             if type(value) is Unreadable:
@@ -343,11 +343,12 @@ class Turn:
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""
         values, times_us = self._before if is_past else self.after, [0]
+        knows_old_data = self._case.protocol >= old_data.SINCE_PROTOCOL
         for path in self._case.condition.silent:
             key, doubt = holder_of(path, values.get), values.columns.get(DOUBT)
             if type(value := values.get(key)) is Unreadable or doubt:
                 self.unknown = value.reason if type(value) is Unreadable else str(doubt)
-            elif key and self._case.protocol >= old_data.SINCE_PROTOCOL:
+            elif key and knows_old_data and key not in values.by_rules:
                 times_us.append(old_data.alive_us(values.own_us[key], values.written_us[key]))
             elif key:
                 times_us.append(values.written_us[key])

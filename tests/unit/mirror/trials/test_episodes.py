@@ -199,3 +199,14 @@ def test_a_reader_of_a_part_is_not_told_that_nothing_would_be_rejected(world):
     grant = op.rule(f"identity:{GUEST}", [Permission.READ], path="reported/limit")
     world.run(op.update_twin("box", set={"limit": 7}), op.put_rule("box", grant))
     assert not tried(world, "require !has(reported.limit) || limit < 8", by=GUEST).complete
+
+
+def test_as_recorded_a_derived_value_is_silent_from_when_it_was_written(world):
+    world.adopt("derive warm = telemetry.heat > 8")
+    since_us = world.chain.now_us
+    world.append(time_us=since_us + MINUTE_US)
+    world.send([(0, 9.0)])
+    written_us = world.chain.now_us
+    world.append(time_us=written_us + 90 * MINUTE_US)
+    trial = tried(world, "when silent(warm) for 1h then raise stuck", since_us, as_recorded=True)
+    assert [it.time_us for it in trial.outcomes] == [written_us + 60 * MINUTE_US]
