@@ -27,8 +27,8 @@ from tests.support.reference.second_implementation import (
     value_of,
 )
 from tests.support.reference.second_rules import MISSING
+from tests.support.reference.second_support import arguments_of
 from tests.support.reference.second_turns import Moment, Turn, relationships_in
-from tests.support.reference.second_witnesses import arguments_of
 
 
 class Mend(NamedTuple):

@@ -17,6 +17,7 @@ from tests.support.reference.second_rules import (
     WithRules,
     salted,
 )
+from tests.support.reference.second_support import TEN_MINUTES_US, Support, seek, times_of
 from tests.support.reference.second_turns import (
     ACTED,
     NO_DEBT,
@@ -28,7 +29,6 @@ from tests.support.reference.second_turns import (
     Moment,
     waits,
 )
-from tests.support.reference.second_witnesses import TEN_MINUTES_US, Witness, seek, times_of
 
 
 def desired_in(action: Map) -> list[bool]:
@@ -52,14 +52,14 @@ class ByAge:
             age, is_superseded = min(age, debt[0]), is_superseded and debt[1]
         return [age * any(it <= age for it in self.timeouts), is_superseded and self.has_desired]
 
-    def paying(self, debt: list[Any], witness: Witness | None) -> list[Any]:
+    def paying(self, debt: list[Any], support: Support | None) -> list[Any]:
         """The age of a firing that pays, if there is one."""
-        if witness is None:
+        if support is None:
             return []
-        is_superseded = witness.is_superseded or witness.is_stale
+        is_superseded = support.is_superseded or support.is_stale
         sets = debt[1] and self.has_desired and not is_superseded
-        sends = any(witness.age < it <= debt[0] for it in self.timeouts)
-        return [witness.age, is_superseded, debt] if sets or sends else []
+        sends = any(support.age < it <= debt[0] for it in self.timeouts)
+        return [support.age, is_superseded, debt] if sets or sends else []
 
     def shortened(self, firing: Firing, age: int, is_superseded: bool, debt: Any) -> Firing:
         def sends(timeout: int) -> bool:
@@ -129,18 +129,18 @@ class DecidingByAge(Deciding):
     def after_sample(self, time: int, moment: Moment) -> None:
         self.has_begun, self.samples_left = False, self.samples_left - 1
         if self.by_age.commands and self.is_true and not waits(self.run) and self.samples_left:
-            self.vouch(Witness(time, self.now, self.now - time > TEN_MINUTES_US), moment)
+            self.vouch(Support(time, self.now, self.now - time > TEN_MINUTES_US), moment)
 
     def debt(self) -> list[Any]:
         if self.last:
             return self.by_age.owed(*self.last)
         return list(self.memory.load()["debt"]) if self.is_owing else NO_DEBT
 
-    def vouch(self, witness: Witness, moment: Moment) -> None:
+    def vouch(self, support: Support, moment: Moment) -> None:
         if self.last:
-            self.last[:2] = min(self.last[0], witness.age), self.last[1] and witness.is_superseded
-        elif age := self.by_age.paying(self.debt(), witness):
-            self.plan(witness.time, moment)
+            self.last[:2] = min(self.last[0], support.age), self.last[1] and support.is_superseded
+        elif age := self.by_age.paying(self.debt(), support):
+            self.plan(support.time, moment)
             self.ages.append(age)
             self.last = age
 
@@ -150,24 +150,24 @@ class DecidingByAge(Deciding):
             return
         if waits(run):
             debt = by_age.owed(*aged(run[UNTIL] - run[SINCE] - self.duration))
-            if (has_begun or debt != NO_DEBT) and (it := self.witness(moment, begins=has_begun)):
+            if (has_begun or debt != NO_DEBT) and (it := self.support(moment, begins=has_begun)):
                 since = run[UNTIL] - self.duration - it.age
-                if by_age.paying(debt, Witness(it.time, it.heard, it.age > TEN_MINUTES_US)):
+                if by_age.paying(debt, Support(it.time, it.heard, it.age > TEN_MINUTES_US)):
                     run[SINCE] = since
                 elif has_begun and any(each <= it.age for each in by_age.timeouts):
                     run[SINCE] = min(run[SINCE], since)
         elif has_begun and self.last:
-            witness = self.witness(moment, begins=True) or Witness(0, 0)
-            self.last[:] = witness.age, witness.is_superseded, None
-        elif self.debt() != NO_DEBT and (it := self.witness(moment, begins=False)):
+            support = self.support(moment, begins=True) or Support(0, 0)
+            self.last[:] = support.age, support.is_superseded, None
+        elif self.debt() != NO_DEBT and (it := self.support(moment, begins=False)):
             self.vouch(it, moment)
 
-    def witness(self, moment: Moment, *, begins: bool) -> Witness | None:
+    def support(self, moment: Moment, *, begins: bool) -> Support | None:
         names = {path.split("/")[1] for path in self.paths if path.startswith("related/")}
         links = tuple(f"relationship/{self.rule.twin_id}/{name}/" for name in names)
         now, before = self.states
         if not moment.old and any(k.startswith(links) and now[k] != before.get(k) for k in now):
-            return Witness(self.now, self.now)
+            return Support(self.now, self.now)
         return seek(self.ledger, self.rule, old=moment.old, begins=begins)
 
     def settle(self, moment: Moment) -> None:
@@ -198,8 +198,8 @@ class DecidingByAge(Deciding):
         if self.by_age.commands and not waits(run):
             earlier, age = aged(run[ACTED] - run[UNTIL]), self.now - time
             run[ACTED] = time + min(earlier[0], age)
-            witness = Witness(time, self.now, age > TEN_MINUTES_US)
-            if paid := self.by_age.paying(self.by_age.owed(*earlier), witness):
+            support = Support(time, self.now, age > TEN_MINUTES_US)
+            if paid := self.by_age.paying(self.by_age.owed(*earlier), support):
                 self.plan(time, moment)
                 self.ages.append(paid)
         run[UNTIL] = time
@@ -246,11 +246,11 @@ class OldData(SecondEdition):
             return False
         raw = self.state.get(f"property/{rule.twin_id}/{rule.tree['path']}")
         is_own = raw and decode(raw)["origin"]["authors"][0] == rule.version
-        witness = seek(self, rule, old=False, begins=True) if is_own else None
-        if witness and witness.is_superseded and not witness.is_stale:
+        support = seek(self, rule, old=False, begins=True) if is_own else None
+        if support and support.is_superseded and not support.is_stale:
             self.pay(200)
             self.fire(rule, Plan(self.time_of_cause(rule), self.seed(rule, head), []))
-        return bool(witness and (witness.is_superseded or witness.is_stale))
+        return bool(support and (support.is_superseded or support.is_stale))
 
     def decide_when(self, rule: Rule, heads: dict[str, bytes]) -> Any:
         by_age, reading = ByAge(rule, self.time_us), Reading(self, rule, self.state)
@@ -261,9 +261,9 @@ class OldData(SecondEdition):
         memory, age = Memory(self, rule), list[Any]()
         debt = memory.load()["debt"] if has_debt(self, rule) else NO_DEBT
         if plan:
-            witness = seek(self, rule, old=False, begins=True)
-            witness = witness or Witness(plan.time_us, self.time_us)
-            age = [witness.age, witness.is_superseded, None]
+            support = seek(self, rule, old=False, begins=True)
+            support = support or Support(plan.time_us, self.time_us)
+            age = [support.age, support.is_superseded, None]
         elif value is True and debt != NO_DEBT:
             age = by_age.paying(debt, seek(self, rule, old=False, begins=False))
             if age:

@@ -132,7 +132,7 @@ def run_old_data(chain: Chain) -> None:
     expect(chain, "COMMITTED", delete_rule("part", f"{US}:operator", effect=Effect.REVOKE), retry)
 
 
-def run_witnesses(chain: Chain) -> None:
+def run_support(chain: Chain) -> None:
     """Old readings come through a related twin, other rules and edition 1, and recent ones pay."""
     stop, hot = "then send stop within 5m", "derive hot = telemetry.a > 100 || telemetry.b > 100"
     latch, power = "when telemetry.a > 100 then set on = false", "derive desired.on = on"
@@ -243,7 +243,7 @@ def chains() -> Iterator[dict[str, object]]:
         ("room for series", begun(), run_room_for_series),
         ("allowances", begun(), run_allowances),
         ("old data", begun(), run_old_data),
-        ("witnesses", begun(), run_witnesses),
+        ("support", begun(), run_support),
         ("recent moments", begun(), run_recent_moments),
         ("open recall", begun(), run_open_recall),
         ("neighbours", begun(), run_neighbours),

@@ -12,7 +12,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
 from twinledger.execution.rules.inputs import POLICY_WORK, Inputs, Leaf
-from twinledger.execution.rules.memory import witness
+from twinledger.execution.rules.memory import support
 from twinledger.execution.rules.turn import (
     FIRING_WORK,
     Bound,
@@ -185,7 +185,7 @@ class Effects:
         inputs, states = self.inputs(state, bound, rule), (self._before, state)
         if leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
             return False
-        reading = witness(states, bound.twin, bound.access, rule, self.budget, begins=True)
+        reading = support(states, bound.twin, bound.access, rule, self.budget, begins=True)
         if reading is None or not (reading.is_superseded or reading.is_stale):
             return False
         if not reading.is_stale:  # else an earlier receipt has said so

@@ -8,13 +8,13 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule
 from twinledger.execution.rules.effects import Effects
-from twinledger.execution.rules.memory import Memory, witness
+from twinledger.execution.rules.memory import Memory, support
 from twinledger.execution.rules.turn import Bound, Firing, rule_error
 from twinledger.ledger.state import Overlay
 from twinledger.twins.rules import old_data, records
 from twinledger.twins.rules.deciding import dead_time_is_over, is_true
 from twinledger.twins.rules.evaluating import EvaluationError
-from twinledger.twins.rules.witnesses import Reading
+from twinledger.twins.rules.support import Reading
 
 
 @final
@@ -75,9 +75,9 @@ class FirstTurn:
         memory = Memory(self._context, done.budget, self._states[1], bound.twin, self._rule)
         debt, age = memory.load().debt if memory.has_debt() else old_data.NO_DEBT, None
         if firing is not None:
-            reading = self._witness(True) or Reading(firing.cause.time_us, self._context.time_us)
+            reading = self._support(True) or Reading(firing.cause.time_us, self._context.time_us)
             age = reading.age
-        elif truth and debt != old_data.NO_DEBT and (later := self._witness(False)):
+        elif truth and debt != old_data.NO_DEBT and (later := self._support(False)):
             age = later.payment(debt, definition)
         elif not truth and definition.dead_time_us == 0:
             debt = old_data.NO_DEBT
@@ -90,6 +90,6 @@ class FirstTurn:
             memory.store()
         return firing
 
-    def _witness(self, begins: bool) -> Reading | None:
+    def _support(self, begins: bool) -> Reading | None:
         bound, budget = self._bound, self._done.budget
-        return witness(self._states, bound.twin, bound.access, self._rule, budget, begins=begins)
+        return support(self._states, bound.twin, bound.access, self._rule, budget, begins=begins)

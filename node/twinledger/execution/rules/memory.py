@@ -20,7 +20,7 @@ from twinledger.twins.rules.deciding import Budget
 from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.expressions import RELATED, own_paths
 from twinledger.twins.rules.progress import Watch, has_debt, watch_key
-from twinledger.twins.rules.witnesses import Reading, find_witness
+from twinledger.twins.rules.support import Reading, find_support
 
 _WATCH_WORK: Final = 30
 """The cost of reading what a rule remembers, with the acceptance that it belongs to."""
@@ -89,7 +89,7 @@ class Memory:
         return True
 
 
-def witness(
+def support(
     states: tuple[Overlay, Overlay],
     twin: TwinRecord,
     access: Access,
@@ -98,11 +98,11 @@ def witness(
     *,
     begins: bool,
 ) -> Reading | None:
-    """Calls `find_witness` for the later of two states. A search that costs too much finds news."""
+    """Calls `find_support` for the later of two states. A search that costs too much finds news."""
     share, now_us = Budget(budget.limit // _SEARCH_SHARES), access.time_us
     readings = _Readings(states, twin, access, rule, share)
     try:
-        reading = find_witness(rule.definition, readings, now_us, share, begins=begins)
+        reading = find_support(rule.definition, readings, now_us, share, begins=begins)
     except LedgerError:
         if not share.is_spent:
             raise

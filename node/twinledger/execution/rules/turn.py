@@ -8,7 +8,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed
 from twinledger.execution.rules.inputs import Inputs
-from twinledger.execution.rules.memory import Memory, witness
+from twinledger.execution.rules.memory import Memory, support
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -32,8 +32,8 @@ from twinledger.twins.rules.planning import (
     timely_values,
 )
 from twinledger.twins.rules.progress import Watch
+from twinledger.twins.rules.support import Reading
 from twinledger.twins.rules.watching import Watcher
-from twinledger.twins.rules.witnesses import Reading
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1.operation_pb2 import Operation
 
@@ -285,12 +285,12 @@ class Turn:
         paths, now_us = self._second.condition_paths, self._context.time_us
         return self._inputs.time_of_cause(paths, self._earlier, now_us)
 
-    def witness(self, is_past: bool, begins: bool) -> Reading | None:
+    def support(self, is_past: bool, begins: bool) -> Reading | None:
         """Returns the reading that bears the condition out, before the transaction or after it."""
         states, bound = (self._before, self._before if is_past else self._state), self._bound
         if not is_past and any(each in bound.related for each in self._second.relationships):
             return Reading(self._context.time_us, self._context.time_us)  # the new relationship
-        return witness(states, bound.twin, bound.access, self._rule, self._budget, begins=begins)
+        return support(states, bound.twin, bound.access, self._rule, self._budget, begins=begins)
 
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""

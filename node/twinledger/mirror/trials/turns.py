@@ -382,5 +382,5 @@ class Turn:
             self._case.counts.in_dead_time += 1
             self._case.counts.held_back.append((self._case.twin_id, time_us))
 
-    def witness(self, is_past: bool, begins: bool) -> None:
+    def support(self, is_past: bool, begins: bool) -> None:
         """Finds none: a replay plans all actions, however old their cause is."""

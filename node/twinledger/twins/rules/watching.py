@@ -30,7 +30,7 @@ from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
 from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt, of_moment
 from twinledger.twins.rules.progress import Run, Watch
-from twinledger.twins.rules.witnesses import Reading
+from twinledger.twins.rules.support import Reading
 
 
 def violation_us(
@@ -77,8 +77,8 @@ class Subject(Protocol):
         """Returns the time of the cause; None if nothing that the condition reads was written."""
         ...
 
-    def witness(self, is_past: bool, begins: bool) -> Reading | None:
-        """Returns the result of `find_witness`, before the transaction or after it."""
+    def support(self, is_past: bool, begins: bool) -> Reading | None:
+        """Returns the result of `find_support`, before the transaction or after it."""
         ...
 
     def written_us(self, is_past: bool) -> int:
@@ -131,7 +131,7 @@ class Watcher:
         self._minds_age: Final = old_data.minds_age(definition, protocol)
         self._may_owe = may_owe
         self._is_undated = False
-        """Whether a run has begun without a sample, and no witness was sought yet."""
+        """Whether a run has begun without a sample, and no support was sought yet."""
         self._alive_us = 0
         """The last sign of life before the transaction, if a silence has asked for it."""
         self._newest = -1
@@ -158,7 +158,7 @@ class Watcher:
         if second.is_restless and (past := self._subject.past()) is not None:
             # What became due must not depend on whether a trigger came before this write.
             self._take(self.holds(past), self._now_us, past)
-            self._ask_witness(past, True)
+            self._ask_support(past, True)
             if second.silent:
                 self._fire_if_due(past, True)
         moments.begin_late()
@@ -179,7 +179,7 @@ class Watcher:
             self._fire_if_due(moments.read, False)
             self._memory().run = self._run
         if self._minds_age:
-            self._ask_witness(moments.read, False)
+            self._ask_support(moments.read, False)
             self._settle_debt()
 
     def holds(self, read: Read) -> bool:
@@ -201,7 +201,7 @@ class Watcher:
             if is_measured:
                 self._hasten(time_us)
             self._is_undated = False
-            # The witness speaks for the last moment. It cannot see the others.
+            # The support speaks for the last moment. It cannot see the others.
             if self._minds_age and self._is_borne_out() and moments.next_us != NO_TIME:
                 is_old = self._now_us - time_us > OLD_US
                 self._vouch(Reading(time_us, self._now_us, is_superseded=is_old), read)
@@ -305,7 +305,7 @@ class Watcher:
             return old_data.debt_of(self.ages[self._newest], self._definition)
         return self._memory().debt if self._may_owe else NO_DEBT
 
-    def _ask_witness(self, read: Read, is_past: bool) -> None:
+    def _ask_support(self, read: Read, is_past: bool) -> None:
         """Dates a run that has begun without a sample, or lets a reading bear an old one out."""
         run, begins, self._is_undated = self._run, self._is_undated, False
         if not (self._minds_age and self._truth):
@@ -313,15 +313,15 @@ class Watcher:
         if run is not None and run.acted_us == 0:
             self._date_waiting(run, is_past, begins)
         elif begins and self._newest >= 0:
-            reading = self._subject.witness(is_past, True)
+            reading = self._subject.support(is_past, True)
             self.ages[self._newest] = NEWS if reading is None else reading.age
-        elif self._debt() != NO_DEBT and (reading := self._subject.witness(is_past, False)):
+        elif self._debt() != NO_DEBT and (reading := self._subject.support(is_past, False)):
             self._vouch(reading, read)
 
     def _date_waiting(self, run: Run, is_past: bool, begins: bool) -> None:
         rule = self._definition
         debt = old_data.debt_of(self._age_of(run), rule)
-        reading = self._subject.witness(is_past, begins) if begins or debt != NO_DEBT else None
+        reading = self._subject.support(is_past, begins) if begins or debt != NO_DEBT else None
         if reading is None:
             return
         age = of_moment(reading.age_us)

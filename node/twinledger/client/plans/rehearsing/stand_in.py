@@ -23,7 +23,7 @@ from twinledger.twins.rules.moments import NO_TIME, at_rest
 from twinledger.twins.rules.old_data import NEWS, Age
 from twinledger.twins.rules.operands import Failure
 from twinledger.twins.rules.progress import Run, Watch
-from twinledger.twins.rules.witnesses import Reading, find_witness
+from twinledger.twins.rules.support import Reading, find_support
 
 SERIES: Final = "telemetry/"
 HIDDEN: Final = object()
@@ -416,17 +416,17 @@ class StandIn:
         """Returns the age of a firing at the beginning of a run that no `Watcher` has seen."""
         if not old_data.minds_age(binding.definition, self.scene.protocol):
             return NEWS
-        reading = self.witness(binding, before, self.leaves, begins=True)
+        reading = self.support(binding, before, self.leaves, begins=True)
         return NEWS if reading is None else reading.age
 
-    def witness(
+    def support(
         self, binding: Binding, before: Leaves, leaves: Leaves, *, begins: bool
     ) -> Reading | None:
         """Returns the reading that bears a true condition out."""
         rule, scene = binding.definition, self.scene
         reading = partial(self._reading, rule, before, leaves)
         readings = _Readings(self.reader(leaves), reading, binding, scene.member)
-        return find_witness(rule, readings, scene.now_us, scene.budget, begins=begins)
+        return find_support(rule, readings, scene.now_us, scene.budget, begins=begins)
 
     def _reading(
         self, rule: Definition | None, before: Leaves, leaves: Leaves, path: str

@@ -27,8 +27,8 @@ from twinledger.twins.rules.expressions import own_paths
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.twins.rules.old_data import NO_DEBT
 from twinledger.twins.rules.progress import Watch
+from twinledger.twins.rules.support import Reading
 from twinledger.twins.rules.watching import Watcher
-from twinledger.twins.rules.witnesses import Reading
 
 
 def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
@@ -91,7 +91,7 @@ class _Turn:
         age: old_data.Age | None = None
         if begins and dead_time_is_over(rule.dead_time_us, watch.fired_us, max(times_us)):
             watch.fired_us, age = max(times_us), twin.age(self.binding, self.before)
-        elif truth and watch.debt != NO_DEBT and (reading := self.witness(False, False)):
+        elif truth and watch.debt != NO_DEBT and (reading := self.support(False, False)):
             age, times_us = reading.payment(watch.debt, rule), [reading.time_us]
         elif not truth and not rule.dead_time_us:
             watch.debt = NO_DEBT
@@ -130,9 +130,9 @@ class _Turn:
         paths = self.binding.definition.expression.paths
         return min(self.twin.changed_us(paths, self.before), default=None)
 
-    def witness(self, is_past: bool, begins: bool) -> Reading | None:
+    def support(self, is_past: bool, begins: bool) -> Reading | None:
         leaves = self.before if is_past else self.twin.leaves
-        return self.twin.witness(self.binding, self.before, leaves, begins=begins)
+        return self.twin.support(self.binding, self.before, leaves, begins=begins)
 
     def written_us(self, is_past: bool) -> int:  # noqa: ARG002 - no rule of silence takes a turn
         return 0

@@ -1,4 +1,4 @@
-"""Finds the reading that bears a true condition out, and so how old the condition's cause is.
+"""Finds a true condition's *support*: the reading that bears it out, and tells how old it is.
 
 A reading is as old as it was when the ledger heard of it. So it does not matter when a rule gets to
 see it: a trigger that comes late makes no reading old, and one that comes at once makes none new.
@@ -95,7 +95,7 @@ class _Part(NamedTuple):
     role: _Role
 
 
-def find_witness(
+def find_support(
     rule: Definition, twin: Readings, now_us: int, budget: Budget, *, begins: bool
 ) -> Reading | None:
     """Returns the least old reading that bears a true condition out; None if none does.
@@ -105,8 +105,8 @@ def find_witness(
     """
     search = _Search(twin, now_us, budget)
     search.run(rule)
-    witnesses = _without_heartbeats(rule, search.witnesses)
-    direct = [reading for _, role, reading in witnesses if not role.is_indirect]
+    candidates = _without_heartbeats(rule, search.candidates)
+    direct = [reading for _, role, reading in candidates if not role.is_indirect]
     if begins and search.reads_now and not any(each.is_changed for each in direct):
         return Reading(now_us, now_us)
     # Of those that need each other, the last has made the condition true, or has confirmed it.
@@ -115,7 +115,7 @@ def find_witness(
     looks_late = second is not None and second.is_timed and not second.is_restless
     counted = [
         _indirect(path, it) if role.is_indirect else it
-        for path, role, it in witnesses
+        for path, role, it in candidates
         if not role.is_joint or it.heard_us >= seen_us or (role.is_indirect and looks_late)
     ]
     counted.sort(key=lambda it: (it.age_us, -it.time_us, it.is_superseded, it.is_stale))
@@ -129,15 +129,15 @@ def _indirect(path: str, reading: Reading) -> Reading:
 
 
 def _without_heartbeats(
-    rule: Definition, witnesses: list[tuple[str, _Role, Reading]]
+    rule: Definition, candidates: list[tuple[str, _Role, Reading]]
 ) -> list[tuple[str, _Role, Reading]]:
     """Drops the properties that would make an old sample news by being written again and again."""
-    ages_us = [it.age_us for path, role, it in witnesses if role.is_joint and _is_series(path)]
+    ages_us = [it.age_us for path, role, it in candidates if role.is_joint and _is_series(path)]
     if not old_data.unsent(old_data.Age(max(ages_us, default=0)), rule):
-        return witnesses
+        return candidates
     return [
         (path, role, reading)
-        for path, role, reading in witnesses
+        for path, role, reading in candidates
         if not role.is_joint or role.is_indirect or reading.is_changed or _is_series(path)
     ]
 
@@ -147,12 +147,12 @@ class _Search:
     """Visits each part of an `&&`, the true parts of an `||`, and the rules behind their values.
 
     Attributes:
-        witnesses: The readings that it has reached, with their paths and roles.
+        candidates: The readings that it has reached, with their paths and roles.
         reads_now: Whether it has reached the clock.
     """
 
     def __init__(self, twin: Readings, now_us: int, budget: Budget) -> None:
-        self.witnesses: Final[list[tuple[str, _Role, Reading]]] = []
+        self.candidates: Final[list[tuple[str, _Role, Reading]]] = []
         self.reads_now = False
         self._twin: Final = twin
         self._now_us: Final = now_us
@@ -194,13 +194,13 @@ class _Search:
         reading = self._twin.reading(path)
         if reading is None:
             if role.is_indirect:  # it may have been deleted a moment ago
-                self.witnesses.append((path, role, Reading(self._now_us, self._now_us)))
+                self.candidates.append((path, role, Reading(self._now_us, self._now_us)))
         elif reading.writer is None:
-            self.witnesses.append((path, role, reading))
+            self.candidates.append((path, role, reading))
         elif not self._follow(path, role, reading.writer):
             # Nothing could make up for a command that is left out, so this counts as recent.
             recent = Reading(reading.heard_us, reading.heard_us)
-            self.witnesses.append((path, _Role(role.is_joint, True), recent))
+            self.candidates.append((path, _Role(role.is_joint, True), recent))
 
     def _follow(self, path: str, role: _Role, writer: Definition) -> bool:
         """Visits the expression for which a rule wrote a path, if that still bears it out."""

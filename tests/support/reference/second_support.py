@@ -1,4 +1,4 @@
-"""The section "The witness" of protocol-3.md, once more."""
+"""The section "The support" of protocol-3.md, once more."""
 
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -26,7 +26,7 @@ from tests.support.reference.second_turns import (
 TEN_MINUTES_US: Final = 600_000_000
 
 
-class Witness(NamedTuple):
+class Support(NamedTuple):
     time: int
     heard: int
     is_superseded: bool = False
@@ -58,16 +58,16 @@ def times_of(record: Map) -> tuple[int, int]:
     return min(own, heard), heard
 
 
-def seek(ledger: WithRules, rule: Rule, *, old: bool, begins: bool) -> Witness | None:
-    witness: Witness | None = Witness(ledger.time_us, ledger.time_us)
+def seek(ledger: WithRules, rule: Rule, *, old: bool, begins: bool) -> Support | None:
+    support: Support | None = Support(ledger.time_us, ledger.time_us)
     work, most = ledger.rule_work, ledger.most_work
     ledger.rule_work, ledger.most_work = 0, most // 8
     with suppress(RejectedError), ledger.looking_at(ledger.before if old else ledger.state):
-        witness = Search(ledger, rule, ledger.before, {}).witness(begins=begins)
+        support = Search(ledger, rule, ledger.before, {}).support(begins=begins)
     used, ledger.rule_work, ledger.most_work = ledger.rule_work, work, most
-    is_live = begins and not (witness and witness.age > TEN_MINUTES_US)
+    is_live = begins and not (support and support.age > TEN_MINUTES_US)
     ledger.pay(max(0, used - 1_000 * is_live))
-    return witness
+    return support
 
 
 class Prefixed(dict[str, Any]):
@@ -87,9 +87,9 @@ class Prefixed(dict[str, Any]):
 
 
 class Search(Turn):
-    def witness(self, *, begins: bool) -> Witness | None:
+    def support(self, *, begins: bool) -> Support | None:
         tree, now = self.rule.tree, self.ledger.time_us
-        self.readings_found: list[tuple[Witness, bool, bool]] = []
+        self.readings_found: list[tuple[Support, bool, bool]] = []
         self.has_clock, self.seen = False, set[Any]()
         flat = tree["expression"]
         self.visit(flat, tree["kind"] == "when" or self.truth(flat, ""), "", False, False)
@@ -103,7 +103,7 @@ class Search(Turn):
         ]
         direct = [it for it, _, indirect in kept if not indirect]
         if begins and self.has_clock and not any(it.is_changed for it in direct):
-            return Witness(now, now)
+            return Support(now, now)
         last = max((it.heard for it in direct), default=0)
         is_blind = "second" in tree and is_timed(self.rule) and not is_restless(self.rule)
         counted = [
@@ -113,8 +113,8 @@ class Search(Turn):
         ]
         return min(counted, key=lambda it: (it.age, -it.time, *it[2:4]), default=None)
 
-    def at_best(self, reading: Witness) -> Witness:
-        return Witness(reading.time, reading.heard if reading.is_series else reading.time)
+    def at_best(self, reading: Support) -> Support:
+        return Support(reading.time, reading.heard if reading.is_series else reading.time)
 
     def truth(self, flat: list[Any], prefix: str) -> bool | None:
         value = self.ledger.evaluate(flat, Prefixed(self, prefix))
@@ -156,26 +156,26 @@ class Search(Turn):
         now, own = self.ledger.time_us, path.split("/", 2)[2] if path[:8] == "related/" else path
         is_series = own.startswith("telemetry/")
         if not raw:
-            self.readings_found += [(Witness(now, now), joint, indirect)] * bool(
+            self.readings_found += [(Support(now, now), joint, indirect)] * bool(
                 earlier or indirect
             )
             return
         new, old = decode(raw), decode(earlier or raw)
-        witness = Witness(*times_of(new), is_series=is_series)
+        support = Support(*times_of(new), is_series=is_series)
         if earlier:
-            witness = witness._replace(is_changed=encode(new["value"]) != encode(old["value"]))
-        if earlier and not is_series and witness.age > TEN_MINUTES_US:
+            support = support._replace(is_changed=encode(new["value"]) != encode(old["value"]))
+        if earlier and not is_series and support.age > TEN_MINUTES_US:
             heard, observed = int(old["origin"]["block_time"]), old["origin"]["observed_at"]
             time = heard if observed is None or observed > heard + TEN_MINUTES_US else int(observed)
-            witness = witness._replace(is_superseded=time > witness.time, is_stale=raw == earlier)
+            support = support._replace(is_superseded=time > support.time, is_stale=raw == earlier)
         if version := self.ledger.state.get(f"rule-version/{new['origin']['authors'][0]}"):
             self.ledger.pay(len(version) // 2)
-            self.follow_rule(decode(version)["tree"], path, own, witness, (joint, indirect))
+            self.follow_rule(decode(version)["tree"], path, own, support, (joint, indirect))
         else:
-            self.readings_found.append((witness, joint, indirect))
+            self.readings_found.append((support, joint, indirect))
 
     def follow_rule(
-        self, tree: Map, path: str, own: str, witness: Witness, role: tuple[bool, bool]
+        self, tree: Map, path: str, own: str, support: Support, role: tuple[bool, bool]
     ) -> None:
         flat, prefix, (joint, indirect) = tree["expression"], path.removesuffix(own), role
         if self.is_traceable(tree, own, prefix):
@@ -183,7 +183,7 @@ class Search(Turn):
             if tree["kind"] == "derive" or truth:
                 self.visit(flat, truth, prefix, joint, indirect or tree["kind"] == "when")
                 return
-        self.readings_found.append((Witness(witness.heard, witness.heard), joint, True))
+        self.readings_found.append((Support(support.heard, support.heard), joint, True))
 
     def is_traceable(self, tree: Map, own: str, prefix: str) -> bool:
         paths = sorted({it.removeprefix("before/") for it in paths_of(tree["expression"])})
