@@ -189,10 +189,10 @@ class DecidingByAge(Deciding):
                 self.fire(due, moment, 0)
 
     def act_if_over(self, run: list[int], time: int, moment: Moment, item: int = 0) -> None:
-        was_waiting, self.late_time = waits(run), time
+        was_waiting, self.late_time, count = waits(run), time, len(self.outcomes)
         super().act_if_over(run, time, moment, item)
         if item and was_waiting and not waits(run) and self.by_age.commands:
-            run[ACTED] = run[UNTIL] + self.now - time
+            run[ACTED] = max(run[UNTIL] + (self.now - time) * (len(self.outcomes) > count), 1)
 
     def prolong(self, run: list[int], time: int, moment: Moment) -> None:
         if self.by_age.commands and not waits(run):
@@ -202,6 +202,9 @@ class DecidingByAge(Deciding):
             if paid := self.by_age.paying(self.by_age.owed(*earlier), support):
                 self.plan(time, moment)
                 self.ages.append(paid)
+                if self.rule.tree["dead_time_us"]:
+                    debts = self.memory.load()["debt"], self.by_age.owed(*paid)
+                    self.memory.items["debt"] = [*map(min, *debts)]
         run[UNTIL] = time
 
     def fire(self, time: int, moment: Moment, item: int) -> None:

@@ -90,7 +90,7 @@ class Search(Turn):
     def support(self, *, begins: bool) -> Support | None:
         tree, now = self.rule.tree, self.ledger.time_us
         self.readings_found: list[tuple[Support, bool, bool]] = []
-        self.has_clock, self.seen = False, set[Any]()
+        self.has_clock, self.has_when, self.seen = False, False, set[Any]()
         flat = tree["expression"]
         self.visit(flat, tree["kind"] == "when" or self.truth(flat, ""), "", False, False)
         timeouts = [each["timeout_us"] for each in tree["actions"] if each["kind"] == "send"]
@@ -109,7 +109,7 @@ class Search(Turn):
         counted = [
             self.at_best(it) if indirect else it
             for it, joint, indirect in kept
-            if not joint or it.heard >= last or (indirect and is_blind)
+            if not joint or it.heard >= last or (indirect and (is_blind or self.has_when))
         ]
         return min(counted, key=lambda it: (it.age, -it.time, *it[2:4]), default=None)
 
@@ -181,6 +181,7 @@ class Search(Turn):
         if self.is_traceable(tree, own, prefix):
             truth = self.truth(flat, prefix)
             if tree["kind"] == "derive" or truth:
+                self.has_when |= tree["kind"] == "when"
                 self.visit(flat, truth, prefix, joint, indirect or tree["kind"] == "when")
                 return
         self.readings_found.append((Support(support.heard, support.heard), joint, True))

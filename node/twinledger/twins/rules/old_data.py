@@ -109,6 +109,11 @@ def minds_age(rule: Definition, protocol: int) -> bool:
     return rule.path.startswith(_DESIRED) or any(commands(each) for each in rule.actions)
 
 
+def lesser(one: Debt, other: Debt) -> Debt:
+    """Returns what both of two debts owe."""
+    return Debt(min(one.unsent_us, other.unsent_us), one.is_unset and other.is_unset)
+
+
 def commands(action: Action) -> bool:
     """Returns whether an action sends a command, or sets a desired value of an existing twin."""
     if action.kind is ActionKind.SET:

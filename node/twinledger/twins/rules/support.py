@@ -112,7 +112,8 @@ def find_support(
     # Of those that need each other, the last has made the condition true, or has confirmed it.
     seen_us = max([each.heard_us for each in direct], default=0)
     second = rule.second
-    looks_late = second is not None and second.is_timed and not second.is_restless
+    is_delayed = second is not None and second.is_timed and not second.is_restless
+    looks_late = is_delayed or search.follows_when
     counted = [
         _indirect(path, it) if role.is_indirect else it
         for path, role, it in candidates
@@ -149,11 +150,12 @@ class _Search:
     Attributes:
         candidates: The readings that it has reached, with their paths and roles.
         reads_now: Whether it has reached the clock.
+        follows_when: Whether it has visited a `when`, which may act long after its readings.
     """
 
     def __init__(self, twin: Readings, now_us: int, budget: Budget) -> None:
         self.candidates: Final[list[tuple[str, _Role, Reading]]] = []
-        self.reads_now = False
+        self.reads_now = self.follows_when = False
         self._twin: Final = twin
         self._now_us: Final = now_us
         self._budget: Final = budget
@@ -210,6 +212,7 @@ class _Search:
         truth = self._truth(writer.expression, prefix)
         if is_when and truth is not True:
             return False
+        self.follows_when = self.follows_when or is_when
         role = _Role(role.is_joint, role.is_indirect or is_when)
         self._parts.append(_Part(writer.expression, truth, prefix, role))
         return True

@@ -405,6 +405,9 @@ class Watcher:
         if (paid := old_data.payment(age, debt, self._definition)) is not None:
             self.ages.append(paid)
             self._subject.fire(time_us, read)
+            if self._dead_time_us:  # its firing has left the debt to the present run too
+                watch, rest = self._memory(), old_data.debt_of(paid, self._definition)
+                watch.debt = old_data.lesser(watch.debt, rest)
 
     def _join(self, run: Run, later: Run, read: Read) -> None:
         """Continues a late run with one that came before it, as when a logger is read backwards."""
@@ -413,9 +416,10 @@ class Watcher:
             self._fire_late(run, read, run.until_us)
 
     def _fire_late(self, run: Run, read: Read, moment_us: int) -> None:
-        age = of_moment(self._now_us - moment_us)
-        run.acted_us = run.until_us + age.age_us if self._minds_age else self._now_us
+        age, count = of_moment(self._now_us - moment_us), len(self.ages)
         self._fire(run.since_us + self._second.duration_us, read, True, age)
+        owed_us = age.age_us if len(self.ages) > count else 0  # the dead time may hold it back
+        run.acted_us = max(run.until_us + owed_us, 1) if self._minds_age else self._now_us
 
     def _is_in_present_run(self, time_us: int, recent_us: int) -> bool:
         if self._second.is_timed:

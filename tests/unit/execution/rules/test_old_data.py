@@ -570,3 +570,20 @@ def test_an_older_program_is_refused_a_memory_with_a_debt_which_it_could_not_rea
     chain.submit(samples(t={0: 130}))
     with refused(Code.PROTOCOL_UNKNOWN):
         check_snapshot(chain.state)
+
+
+@pytest.mark.parametrize("has_sent", [True, False])
+def test_late_samples_send_one_command_in_a_dead_time(has_sent):
+    chain = under_3("when telemetry.t > 100 at most once in 1h then send stop within 5m")
+    steps = [(40, {40: 130})] * has_sent
+    steps += [(60, {60: 20}), (61, {50: 130, 58: 130}), (62, {62: 130})]
+    assert sum(sends(at(chain, minute, live(t=values))) for minute, values in steps) == 1
+
+
+def test_a_flag_that_a_related_duration_sets_counts_although_a_slow_sample_came_meanwhile():
+    flag = "when door for 10m then set alarm = true"
+    chain = with_tank("related(feeds).alarm && telemetry.lab > 5", flag)
+    at(chain, 60, update("tank", set_("door", True)))
+    at(chain, 65, live(lab={30: 9}))
+    at(chain, 70, trigger_rule("utility/x", "tank"))
+    assert sends(at(chain, 70, TRIGGER))
