@@ -69,7 +69,7 @@ class Watched(Correcting):
 
     def settle(self, after_minutes=0):
         """Lets the mirror's clock advance, and does all that is due."""
-        self.kept.catch_up(after_minutes * MINUTE_US)
+        self.kept.catch_up(round(after_minutes * MINUTE_US))
         for keeper in self.keepers.both:
             assert not all(self.keepers.step(keeper, self.kept.now_us()) for _ in range(2_000))
 
