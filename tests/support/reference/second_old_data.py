@@ -38,7 +38,11 @@ def desired_in(action: Map) -> list[bool]:
 
 
 class ByAge:
-    """What a rule of either edition leaves out. An age is [age, superseded, the debt it pays]."""
+    """Drops the commands and desired values for which a firing is too old.
+
+    A firing's age is a list: microseconds, whether newer readings replace it, and the earlier
+    firing's left-out actions if it makes up for those.
+    """
 
     def __init__(self, rule: Rule, now: int) -> None:
         self.rule, self.now, actions = rule, now, rule.tree["actions"]

@@ -258,8 +258,9 @@ class _Period:
             if any(it.state == AlarmState.OPEN for it in known[1:]):  # a closed part hides no other
                 return alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
             return alarm
-        if founded := [it for it in known if it.verdict != Verdict.UNFOUNDED]:
-            last = max(founded, key=attrgetter("height", "known_us"))
+        founded = (it for it in known if it.verdict != Verdict.UNFOUNDED)
+        last = max(founded, key=attrgetter("height", "known_us"), default=None)
+        if last and not _was_a_part(last, alarm, anchor):
             names = ("version", "height", "block_time_us", "known_us")
             alarm = alarm._replace(**{it: getattr(last, it) for it in names})
         else:
@@ -368,6 +369,12 @@ class _Period:
         if firing and not lookups.is_refutable(view, track, span[0], firing.height):
             return alarm._replace(verdict=Verdict.NOT_CHECKED, holds=None)
         return alarm._replace(verdict=Verdict.UNFOUNDED)
+
+
+def _was_a_part(row: Alarm, alarm: Alarm, episode: Episode) -> bool:
+    """Returns whether a row was dated by an episode's end alone, in a scan of the newest first."""
+    is_longer = episode.start_us < row.from_us and not alarm.corrected_height
+    return is_longer and episode.height <= row.height
 
 
 def _corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:

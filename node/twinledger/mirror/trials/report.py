@@ -262,7 +262,11 @@ class Report:
             yield f"The dead time would have held back {held_back}{some} {times}.{alarm}"
 
     def gaps(self) -> Iterator[str]:
-        """Yields a sentence for each part of the period that was not judged."""
+        """Yields a sentence for each twin or part of the period that was not judged."""
+        yield from self._unchecked_twins()
+        yield from self._unchecked_times()
+
+    def _unchecked_twins(self) -> Iterator[str]:
         if not (self.sees_all or self.twins or self.hidden or self.blind):
             yield "Not checked: you may see no twin of this model."
         if self.migrated:
@@ -275,12 +279,16 @@ class Report:
                 " Only its readers can try a rule on it, and not as recorded."
             )
             yield from self.blind_notes
+
+    def _unchecked_times(self) -> Iterator[str]:
         if self.lacking:
             yield f"The private samples of {plural(self.lacking, 'twin')} have gaps in this period."
         if self.history_from > 1:
             yield f"The mirror lacks the history before block {self.history_from:,}."
         if reasons := sorted(self.counts.unchecked - {PRUNED}):
             yield f"Some of it was not checked: {shortened('; '.join(reasons), _LIST_LENGTH_MAX)}."
+        elif self.by_episodes and self.not_checked and self.history_from <= 1:
+            yield "Some stretches were not checked for episodes, as the condition fails there."
         if self.cut_episodes:
             twins = plural(self.cut_episodes, "twin")
             yield f"Not all episodes of {twins} were checked: choose a shorter period, or one twin."

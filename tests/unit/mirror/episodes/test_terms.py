@@ -248,3 +248,17 @@ def test_a_null_does_not_put_an_alarm_before_a_closing_in_a_mirror_that_was_down
     private.append(time_us=at(now + 41))
     private.send([(now + 22, 12.0), (now + 40, 4.0)])
     assert [it[1] for it in summary(private)] == [at(now + 6)]
+
+
+@pytest.mark.slow
+def test_a_closed_alarm_whose_value_still_holds_stays_closed_in_a_rebuilt_mirror(private):
+    private.adopt()
+    private.slot()
+    now = (private.chain.now_us - at(0)) // MINUTE_US + 2
+    private.append(time_us=at(now + 20))
+    private.send([(now, 12.0), (now + 15, 12.0)])
+    (alarm,) = private.alarms()
+    private.run(op.close_alarm("box", "warm", alarm.version))
+    private.append(time_us=at(now + 300))
+    rebuild(private)
+    assert (private.alarms(), len(private.alarms("closed"))) == ([], 1)

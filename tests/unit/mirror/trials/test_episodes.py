@@ -55,7 +55,7 @@ def test_the_episodes_of_any_period_are_those_that_the_mirror_keeps(world, body,
     longest = max(kept, key=lambda it: it.held_us)
     for since_us, until_us in ((0, at(9_000)), (longest.start_us + 1, longest.start_us + 2)):
         trial = tried(world, body, since_us, until_us=until_us)
-        assert trial.complete
+        assert trial.complete == (not trial.not_checked)
         assert [
             (it.start_us, it.end_us, it.minutes, it.peak, it.gaps, it.confirmed, it.lasted)
             for it in trial.episodes
@@ -210,3 +210,9 @@ def test_as_recorded_a_derived_value_is_silent_from_when_it_was_written(world):
     world.append(time_us=written_us + 90 * MINUTE_US)
     trial = tried(world, "when silent(warm) for 1h then raise stuck", since_us, as_recorded=True)
     assert [it.time_us for it in trial.outcomes] == [written_us + 60 * MINUTE_US]
+
+
+def test_a_trial_by_episodes_is_not_complete_while_a_stretch_is_not_checked(world):
+    world.send([(0, 5.0), (5, None), (60, 6.0)])
+    trial = tried(world)
+    assert (len(trial.not_checked), trial.complete) == (1, False)
