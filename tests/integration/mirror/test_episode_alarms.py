@@ -5,6 +5,7 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 import requests
@@ -179,3 +180,16 @@ def test_an_alarm_that_a_cool_reading_completes_after_a_closing_can_be_closed(mi
         until(lambda: rest(mirror, "/alarms?twin=keg&name=warm")["items"], "the next alarm opens")
         ledger.twins.close_alarm("keg", "warm")
         until(lambda: not rest(mirror, "/alarms?twin=keg&name=warm")["items"], "it is closed")
+
+
+def test_an_alarm_that_a_dated_closing_has_left_open_can_be_closed_by_version(mirror: MirrorRun):
+    excursion(mirror, "cask", 0, 9.5)
+    await_open(mirror, "cask", 9.5)
+    (alarm,) = rest(mirror, "/alarms?twin=cask")["items"]
+    with ledger_of(mirror) as ledger:
+        ledger.twins.record("cask", {"heat": [(START_US + 90_000_000, 30.0)]})
+        close = partial(ledger.twins.close_alarm, "cask", "warm", through_version=alarm["version"])
+        close(seen_at=alarm["seen_at_us"])
+        await_open(mirror, "cask", 30.0)
+        close()
+    await_open(mirror, "cask")

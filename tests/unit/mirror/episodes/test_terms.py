@@ -262,3 +262,13 @@ def test_a_closed_alarm_whose_value_still_holds_stays_closed_in_a_rebuilt_mirror
     private.append(time_us=at(now + 300))
     rebuild(private)
     assert (private.alarms(), len(private.alarms("closed"))) == ([], 1)
+
+
+@pytest.mark.slow
+def test_a_late_reading_that_moves_the_start_of_a_closed_alarm_does_not_open_it(private):
+    private.adopt()
+    private.send(spell(40))
+    (alarm,) = private.alarms()
+    private.run(op.close_alarm("box", "warm", alarm.version))
+    private.send([(38, 11.0)])
+    assert (private.alarms(), [it.start_us for it in private.alarms("closed")]) == ([], [at(38)])
