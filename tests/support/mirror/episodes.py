@@ -9,11 +9,12 @@ from tests.support.mirror.correcting import Correcting
 from tests.support.mirror.lake import Files, KeptLake
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.service import Keepers
 from twinledger.mirror.episodes.splices import episode_of
-from twinledger.mirror.episodes.stores import private_store
+from twinledger.mirror.episodes.stores import destroy_private, private_store
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import LakeAccess, View
 from twinledger.twins.series.corrections import SampleChange
@@ -40,6 +41,15 @@ class Watched(Correcting):
     def restart(self):
         write = self.writer.store_episodes
         self.keepers = Keepers(self.database, self.kept.lake, UTILITY.identity, write)
+
+    def rebuild(self):
+        def forget(store):
+            for table in episode_schema.TABLES:
+                store.execute(table.delete())
+
+        destroy_private(self.kept.lake.folder.parent)
+        self.writer.store_episodes(forget)
+        self.restart()
 
     def adopt(self, body=WARM, version=1, name="rule", scope=f'model "{MODEL}"'):
         self.run(*adopted(definition(f"edition 2 {body}", name, scope), version=version))

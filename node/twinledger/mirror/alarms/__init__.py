@@ -1,7 +1,7 @@
 """Alarms as people see them: episodes with their firings, and the events that have no episode.
 
 Read `answers` and `sentences`, `access` (who may learn what), `listings` (the three tables that
-have alarms) and `descriptions` (a row becomes an answer), then `queries` with `coverage` (what a
-list may lack) and `closing_times`. `exposure` adds up time out of range, and `work_orders` finds
-the other kind of open work.
+have alarms) and `descriptions` with `correctors` (a row becomes an answer), then `queries` with
+`coverage` (what a list may lack) and `closing_times`. `exposure` adds up time out of range, and
+`work_orders` finds the other kind of open work.
 """

@@ -8,6 +8,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.ledger.names import IdentityName
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
@@ -109,17 +110,20 @@ class Spell:
 
 @dataclass(frozen=True, slots=True)
 class AlarmCorrection:
-    """The last correction of a reading that changed an alarm.
+    """The last correction of an alarm's readings, if corrections have changed its figures.
 
     Attributes:
         reason: Why, in the words of its authors.
         origin: Who made it, and when.
-        before: The episode without the correction; None if there was none.
+        before: The episode without the corrections; None if there was none. If one correction made
+            the alarm and another removed it, this is the episode between them.
+        earlier_authors: Who else has corrected its readings.
     """
 
     reason: str
     origin: Origin
     before: Spell | None
+    earlier_authors: tuple[IdentityName, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,18 +12,15 @@ from twinledger.mirror.alarms import access, sentences
 from twinledger.mirror.alarms.answers import (
     NOTICES,
     AlarmClosing,
-    AlarmCorrection,
     RaisedAlarm,
     Spell,
 )
+from twinledger.mirror.alarms.correctors import correction_of
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
 from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import large_values, rights
-from twinledger.mirror.reading.sql.periods import ALWAYS
-from twinledger.mirror.reading.sql.private import changes
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.records import Origin
@@ -69,7 +66,7 @@ def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
             alarm,
             holds=None if row.holds is None else bool(row.holds),
             episode=_episode(view, row),
-            correction=_correction(view, row) if row.corrected_height else None,
+            correction=correction_of(view, row) if row.corrected_height else None,
         )
         if row.kind == Kind.FAILURE and row.reason:
             alarm = replace(alarm, explanation=f"The rule {alarm.rule} failed: {row.reason}.")
@@ -138,19 +135,3 @@ def _episode(view: View, row: Alarm) -> Spell | None:
         held_us += since_us - since_us % MINUTE_US
     figures = held_us, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
     return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
-
-
-def _correction(view: View, row: Alarm) -> AlarmCorrection | None:
-    before, height = None, row.corrected_height
-    if row.recorded_start_us is not None:
-        period = row.recorded_start_us, row.recorded_end_us, row.recorded_held_us or 0
-        before = Spell(*period, row.recorded_peak, unit=row.unit, confirmed=True)
-    for source in access.inputs_for(view, row.twin_id, row.rule, row.rule_version).sources:
-        name = source.key.removeprefix(SERIES_PREFIX)
-        query = select(schema.corrections).filter_by(twin_id=source.twin_id, series=name)
-        if is_series(source.key) and (it := view.row(query.filter_by(height=height).limit(1))):
-            return AlarmCorrection(it.reason, origin_of(it), before)
-        series, position = [source.bound] if source.bound else [], (height, 0, "")
-        for _, change in changes.newest(view, series, ALWAYS, position, 1, after_height=height - 1):
-            return AlarmCorrection(change.reason, change.origin, before)
-    return None

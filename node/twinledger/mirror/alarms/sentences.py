@@ -71,7 +71,8 @@ def correction(alarm: RaisedAlarm) -> str:
         for each in (it.before, alarm.episode)
     )
     authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
-    return f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
+    others = f", and earlier by {phrases.names(it.earlier_authors)}" if it.earlier_authors else ""
+    return f"Corrected by {authors}, {reason}{others}. Before: {before}. After: {after}."
 
 
 def summary(alarm: RaisedAlarm) -> str:

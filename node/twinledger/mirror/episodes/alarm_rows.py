@@ -152,6 +152,11 @@ class AlarmTable:
             :20
         ]
 
+    def has_closings(self, twin_id: str, name: str) -> bool:
+        """Returns whether anybody has ever closed a twin's alarms of a name."""
+        query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND name = ? LIMIT 1"
+        return bool(bulk.all_rows(self.view.connection, query, twin_id, name))
+
     def arisen(self, alarm: Alarm, height: int) -> Alarm:
         """Returns an alarm without a firing as one that a block has caused."""
         time_us = block_time_us(self.view, height)

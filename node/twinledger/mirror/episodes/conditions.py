@@ -21,6 +21,7 @@ class Condition:
     Attributes:
         paths: The own and related paths whose values or silence it reads.
         is_plain: Whether the present values alone decide it.
+        is_simple: Whether the present value of one path does, under the second edition.
         has_samples: Whether samples confirm it. Those of a silence or a property do not.
         peak_path: The path whose worst value is an episode's peak; empty if it has none.
         names: The events that the rule raises.
@@ -36,6 +37,7 @@ class Condition:
         self.has_clock = bool(self.silent) or self.reads_now
         self.is_plain = not (self.has_clock or self.reads_before)
         self.paths = sorted({it.removeprefix(BEFORE) for it in (*node.paths, *self.silent)})
+        self.is_simple = self.is_plain and len(self.paths) == 1 and second is not None
         self.has_samples = not self.silent and any(map(is_sampled, self.paths))
         self.names = sorted({it.name for it in rule.actions if it.kind is ActionKind.RAISE})
         comparisons = [] if self.silent else [*_comparisons(node, 1)]

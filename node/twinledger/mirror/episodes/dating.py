@@ -7,7 +7,6 @@ later, which can open a closed alarm again but hides none.
 from typing import Final
 
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
-from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable, Kind
 from twinledger.mirror.episodes.pieces import Episode
@@ -15,7 +14,6 @@ from twinledger.mirror.episodes.readings import Lookup, nearest
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
-from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
 
 _DELIVERY_US: Final = 5 * SECOND_US
@@ -23,8 +21,13 @@ _DELIVERY_US: Final = 5 * SECOND_US
 _CONFIRMING_MAX: Final = 20
 
 
-def arisen(table: AlarmTable, layer: Layer, alarm: Alarm, it: Episode, free_us: int) -> Alarm:
-    """Returns a new alarm with its block and its time. A dead time lasts until `free_us`."""
+def arisen(
+    table: AlarmTable, layer: Layer, alarm: Alarm, it: Episode, free_us: int, made_height: int
+) -> Alarm:
+    """Returns a new alarm with its block and its time.
+
+    A dead time lasts until `free_us`. `made_height` is the last correction that may have made it.
+    """
     track, view, wake_us = layer.track, table.view, None
     condition, since = track.inputs.condition, track.since_height
     duration_us, is_total = condition.duration_us, alarm.kind == Kind.TOTAL
@@ -46,9 +49,7 @@ def arisen(table: AlarmTable, layer: Layer, alarm: Alarm, it: Episode, free_us: 
         confirmed_height, due_us = _confirmation(table, track, alarm, it, reached_us)
         is_simple = len(condition.paths) == 1 and not is_total
         height = max(confirmed_height, it.first_height if is_simple else height)
-    if alarm.recorded_held_us is None or alarm.recorded_held_us < duration_us:
-        height = max(height, alarm.corrected_height)
-    alarm = table.arisen(alarm, min(max(height, since), view.height))
+    alarm = table.arisen(alarm, min(max(height, since, made_height), view.height))
     return alarm._replace(known_us=max(alarm.known_us, due_us), wake_us=wake_us)
 
 
@@ -56,36 +57,21 @@ def _confirmation(
     table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
-    view, series = table.view, any(is_series(each.key) for each in track.inputs.sources)
+    view, series = table.view, track.inputs.series
     moment_us, is_simple = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
     is_whole = is_simple and it.confirmed and alarm.kind != Kind.TOTAL
     if not series or (is_whole and it.height == it.first_height):
         return it.height if is_whole else it.first_height, moment_us
-    query = "SELECT 1 FROM alarm_closings WHERE twin_id = ? AND name = ? LIMIT 1"
-    if table.is_private and not all_rows(view.connection, query, alarm.twin_id, alarm.name):
+    if table.is_private and not table.has_closings(alarm.twin_id, alarm.name):
         return it.height if is_whole else view.height, moment_us  # the lake is slow to ask
-    return _by_readings(view, track, it, reached_us, as_recorded=False) or (it.height, moment_us)
+    return _by_readings(view, track, it, reached_us) or (it.height, moment_us)
 
 
-def was_alarm(view: View, track: Track, it: Episode) -> bool:
-    """Returns whether an episode as it was recorded was an alarm before its correction."""
-    condition = track.inputs.condition
-    reached_us = it.start_us + condition.duration_us
-    height = lookups.corrected_height(view, track, it.start_us, min(reached_us, it.to_us))
-    if condition.has_clock or condition.in_total or not height or it.to_us < reached_us:
-        return it.lasted and it.confirmed
-    confirmation = _by_readings(view, track, it, reached_us, as_recorded=True)
-    return confirmation is not None and confirmation[0] < height
-
-
-def _by_readings(
-    view: View, track: Track, it: Episode, reached_us: int, *, as_recorded: bool
-) -> tuple[int, int] | None:
+def _by_readings(view: View, track: Track, it: Episode, reached_us: int) -> tuple[int, int] | None:
     """Does the work of `_confirmation`. Returns None if the view has no confirmation."""
-    series = [each for each in track.inputs.sources if is_series(each.key)]
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
-        wanted = [Lookup(each, from_us, to_us, as_recorded) for each in series]
+        wanted = [Lookup(each, from_us, to_us, False) for each in track.inputs.series]
         every = (each for own in nearest(view, wanted, count) for each in own)
         return [(time_us, height) for time_us, _, value, height in every if value is not None]
 

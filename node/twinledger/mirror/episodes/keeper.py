@@ -18,7 +18,7 @@ from sqlalchemy import Connection
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import bulk, episode_schema
-from twinledger.mirror.episodes import matches, news, readings, scans, troubles
+from twinledger.mirror.episodes import news, readings, renewals, scans, troubles
 from twinledger.mirror.episodes.alarm_rows import AlarmState, AlarmTable
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.roster import Roster
@@ -270,7 +270,7 @@ class Keeper:
         self._raised = set()
         for track, own in periods.items():
             judged_version = track.judged_version
-            track.has_events = track in roster and matches.update(table, track, own)
+            track.has_events = track in roster and renewals.update(table, track, own)
             if track.has_events:
                 self._raised.add(track)
             if track.judged_version != judged_version:

@@ -1,9 +1,7 @@
-"""The questions about a track's totals, corrections and properties on which its alarms depend."""
+"""The questions about a track's totals, blocks and properties on which its alarms depend."""
 # ruff: noqa: S608 - only constants become part of a statement
 
-from bisect import bisect_left
 from collections.abc import Sequence
-from operator import itemgetter
 from typing import Final
 
 from twinledger.mirror.database.bulk import all_rows
@@ -12,8 +10,7 @@ from twinledger.mirror.episodes.pieces import Episode, State
 from twinledger.mirror.episodes.readings import Lookup, nearest
 from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
 from twinledger.mirror.episodes.tracks import Track
-from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.sql.private import fleet
+from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
 
 _HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
@@ -80,33 +77,6 @@ def with_heights(view: View, track: Track, it: Episode) -> Episode:
     wanted = [Lookup(each, 0, it.start_us, False) for each in track.inputs.sources]
     height = max((each[3] for own in nearest(view, wanted, -1) for each in own), default=0)
     return it._replace(height=height, first_height=height, last_height=height)
-
-
-def corrected_height(view: View, track: Track, from_us: int, to_us: int) -> int:
-    """Returns the last block that corrected a sample which bears on a period, or 0.
-
-    With one series those are the samples in it and at its end. Otherwise an earlier one may hold.
-    """
-    condition, heights = track.inputs.condition, [0]
-    query = """SELECT coalesce(max(height), 0) FROM corrections
-        WHERE twin_id = ? AND series = ? AND time_us BETWEEN ? AND ? AND height <= ?"""
-    series = [it for it in track.inputs.sources if track.is_corrected and is_series(it.key)]
-    last = min(track.last_height or view.height, view.height)  # a later term has the later ones
-    for source in series:
-        first_us = from_us
-        if len(condition.paths) > 1 or condition.reads_before or condition.rule.second is None:
-            (earlier,) = nearest(view, [Lookup(source, 0, from_us, True)], -1)
-            first_us = earlier[-1][0] if earlier else from_us
-        key = source.twin_id, source.key.removeprefix(SERIES_PREFIX)
-        heights += all_rows(view.connection, query, *key, first_us, to_us, last)[0]
-        if source.bound and source.bound.readable:
-            changes = fleet.changes(view, [source.bound]).get(source.bound.number, [])
-            ends = (bisect_left(changes, it, key=itemgetter(0)) for it in (first_us, to_us + 1))
-            heights += [
-                view.lake.origin(it.slot, it.time_us, it.segment).height
-                for it in changes[slice(*ends)]
-            ]
-    return max(it for it in heights if it <= last)
 
 
 def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:

@@ -157,7 +157,7 @@ class News:
         table = lake.samples(None, after_height=self._after, height=height, as_recorded=True)
         series = f"slot >> {SERIES_SHIFT}"
         table = f"(FROM {table} WHERE {_may_be_among(series, readers)})"
-        rows = self._in_lake(
+        rows = lake.rows_of_files(
             f"SELECT {series}, {PRIVATE_COLUMNS} FROM {table} LIMIT {READINGS_MAX}"
         )
         if len(rows) < READINGS_MAX:
@@ -169,12 +169,10 @@ class News:
             for source, track in readers.get(number, _NOBODY).items():
                 self._roster.outdate(track, first_us, last_us + 1, source.column)
 
-    def _in_lake(self, query: str) -> list[Any]:
-        return self._view.lake.rows(query) if "read_parquet" in query else []  # else it has no file
-
     def _spans(self, table: str, length_us: int) -> Iterable[Any]:
-        return self._in_lake(f"""SELECT slot >> {SERIES_SHIFT}, min(time_us), max(time_us)
-            FROM {table} GROUP BY 1, time_us // {length_us}""")
+        query = f"""SELECT slot >> {SERIES_SHIFT}, min(time_us), max(time_us)
+            FROM {table} GROUP BY 1, time_us // {length_us}"""
+        return self._view.lake.rows_of_files(query)
 
     def _take_corrections(self, table: str) -> None:
         for number, *ends in self._spans(table, HOUR_US):

@@ -4,7 +4,8 @@ An episode's figures do not depend on where it was cut into pieces. So a late sa
 readings of one piece, however long its episode is.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields
 from enum import StrEnum
 from operator import attrgetter
@@ -160,6 +161,11 @@ class Episode(NamedTuple):
         return END_US if self.end_us is None else self.end_us
 
     @property
+    def may_last(self) -> bool:
+        """Whether it reaches the rule's duration, or will if its last value holds."""
+        return self.lasted or self.end_us is None
+
+    @property
     def heard_height(self) -> int:
         """The first block of its ends and its peak, which one late sample cannot move; or 0."""
         return min(filter(None, (self.first_height, self.peak_height, self.last_height)), default=0)
@@ -167,6 +173,12 @@ class Episode(NamedTuple):
     def overlaps(self, from_us: int, to_us: int) -> bool:
         """Returns whether it has a part of a period."""
         return self.start_us < to_us and from_us < self.to_us
+
+
+def among(episodes: Sequence[Episode], from_us: int, to_us: int) -> slice:
+    """Returns the positions of those that have a part of a period, given episodes in order."""
+    first = bisect_right(episodes, from_us, key=attrgetter("to_us"))
+    return slice(first, bisect_left(episodes, to_us, key=attrgetter("start_us")))
 
 
 def joined(pieces: Iterable[Piece]) -> list[Piece]:

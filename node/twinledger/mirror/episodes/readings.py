@@ -48,6 +48,8 @@ class Request(NamedTuple):
     from_us: int
     to_us: int
     as_recorded: bool = False
+    corrected_by: int = END_US
+    """The corrections of later blocks are left out."""
 
 
 class Lookup(NamedTuple):
@@ -57,6 +59,11 @@ class Lookup(NamedTuple):
     from_us: int
     to_us: int
     as_recorded: bool
+    corrected_by: int = END_US
+
+    def last_correction(self, view: View) -> int:
+        """Returns the last block whose corrections count."""
+        return 0 if self.as_recorded else min(self.corrected_by, view.height)
 
 
 def load(view: View, requests: Sequence[Request], count: int) -> list[tuple[list[Reading], int]]:
@@ -67,7 +74,7 @@ def load(view: View, requests: Sequence[Request], count: int) -> list[tuple[list
     lookups = [Lookup(source, *it[1:]) for it in requests for source in it.inputs.sources]
     earlier = iter(nearest(view, [it._replace(from_us=0, to_us=it[1]) for it in lookups], -2))
     within, missing, result = iter(nearest(view, lookups, count + 1)), _missing(view, lookups), []
-    for inputs, _, wanted_us, _ in requests:
+    for inputs, _, wanted_us, *_ in requests:
         readings, to_us = [*_marks(view, inputs, missing)], wanted_us
         for source in inputs.sources:
             rows = next(within)
@@ -143,13 +150,14 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
     With a negative `count`, they are those of the last times.
     """
     rows = [_public(view, it, count) if it.from_us < it.to_us else [] for it in lookups]
-    groups = defaultdict[tuple[int, bool], dict[int, tuple[Bound, int, int]]](dict)
-    for index, (source, from_us, to_us, as_recorded) in enumerate(lookups):
+    groups = defaultdict[tuple[int, int], dict[int, tuple[Bound, int, int]]](dict)
+    for index, lookup in enumerate(lookups):
+        source, from_us, to_us = lookup[:3]
         if source.bound and source.bound.readable and from_us < to_us:
             day = (from_us if count > 0 else to_us) // DAY_US
-            groups[day, as_recorded][index] = source.bound, from_us, to_us
-    for (_, as_recorded), wanted in groups.items():
-        for index, private in _private(view, wanted, count, as_recorded):
+            groups[day, lookup.last_correction(view)][index] = source.bound, from_us, to_us
+    for (_, corrected_by), wanted in groups.items():
+        for index, private in _private(view, wanted, count, corrected_by):
             rows[index] += private
     return [
         [reading_of(it.source, row) for row in sorted(own, key=itemgetter(0, 2))]
@@ -158,7 +166,7 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
 
 
 def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
-    source, from_us, to_us, _ = lookup
+    source, from_us, to_us = lookup[:3]
     query, key = CHANGES, [source.twin_id, source.key, view.height]
     if is_series(source.key):
         ids = "SELECT series_id FROM series_ids WHERE twin_id = ? AND series = ?"
@@ -192,7 +200,7 @@ def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
     """Returns the query for a series' samples up to a height."""
     take, period = Take.FIRST if count > 0 else Take.LAST, (lookup.from_us, lookup.to_us)
     need = Need(lookup.source.twin_id, period, take, abs(count), name, height=view.height)
-    table, height = table_for(view, [need]).name, 0 if lookup.as_recorded else view.height
+    table, height = table_for(view, [need]).name, lookup.last_correction(view)
     if sample_values.corrected_height(view) > height:
         value = ", ".join(
             f"CASE WHEN r.series_id IS NULL THEN s.{it} ELSE r.{it} END AS {it}"
@@ -207,7 +215,7 @@ def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
 
 
 def _private(
-    view: View, wanted: dict[int, tuple[Bound, int, int]], count: int, as_recorded: bool
+    view: View, wanted: dict[int, tuple[Bound, int, int]], count: int, corrected_by: int
 ) -> Iterator[tuple[int, list[Any]]]:
     """Looks ever further from one end of each period, so a few samples cost no whole history."""
     lake, reach_us = view.lake, _FIRST_REACH_US
@@ -225,7 +233,7 @@ def _private(
         starts, ends = zip(*near.values(), strict=True)
         slots = {*slots_of(wanted[at][0] for at in near)}
         table = lake.samples(
-            slots, min(starts), max(ends), height=view.height, as_recorded=as_recorded
+            slots, min(starts), max(ends), height=view.height, corrected_by=corrected_by
         )
         listed = ",".join(f"({at},{wanted[at][0].number},{a},{b})" for at, (a, b) in near.items())
         query = f"""SELECT lookup, {PRIVATE_COLUMNS} FROM {table}

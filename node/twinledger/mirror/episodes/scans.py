@@ -51,7 +51,8 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
     ):
         put_off(roster, track, new)
         return []
-    result = []
+    result, is_awaited = [], track.awaits_reading and bool(new)
+    track.awaits_reading &= not new
     for as_recorded, scanner in [*track.scanners.items()]:
         from_us, state = min(new[0][0] if new else END_US, scanner.wake_us), scanner.outcome[0]
         if not new and from_us > now_us:
@@ -61,7 +62,7 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
             track.postpone(Stale(as_recorded, "", to_us, END_US))
             roster.touch(track)
         spans = [(it.start_us, it.end_us, it.state) for it in pieces]
-        if state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
+        if is_awaited or state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
             is_plain = {state, *(it.state for it in pieces)} <= {"", State.HELD}
             result.append(Scan(track, as_recorded, from_us, to_us, pieces, is_plain))
     return result

@@ -91,6 +91,11 @@ class Inputs:
     doubt_us: int = 0
     sources: list[Source] = field(default_factory=list)
 
+    @property
+    def series(self) -> list[Source]:
+        """The sources that have samples."""
+        return [it for it in self.sources if is_series(it.key)]
+
 
 def inputs_of(
     view: View,

@@ -34,6 +34,12 @@ class Layer:
         every = map(episode_of, self._rows("episodes", from_us, to_us))
         return [it for it in every if it.overlaps(from_us, to_us)]
 
+    def is_unchecked(self, from_us: int, to_us: int) -> bool:
+        """Returns whether the rule fails in a part of a period, or lacks readings."""
+        return any(
+            it.state in (State.UNKNOWN, State.FAILED) for it in self.episodes(from_us, to_us)
+        )
+
     def widened(self, from_us: int, to_us: int) -> tuple[int, int]:
         """Returns a period that cuts no piece's figures apart."""
         for it in self._pieces(from_us, from_us + 1).values():

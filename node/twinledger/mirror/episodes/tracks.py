@@ -1,7 +1,7 @@
 """A track: one `when` and one twin, with the periods that are still to be scanned."""
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, Self
 
@@ -47,6 +47,8 @@ class Track:
         is_sealed: Whether that block is taken in, so that its backlog can only shrink.
         is_resumed: Whether its version has a later term, whose alarms it must leave alone.
         has_events: Whether events may wait to be judged.
+        removed_height: The correction that removed the alarm of its total, or 0; None if unknown.
+        awaits_reading: Whether the next reading may end an episode that neither layer has.
     """
 
     twin_id: str
@@ -70,6 +72,8 @@ class Track:
     is_sealed: bool = False
     is_resumed: bool = False
     has_events: bool = True
+    removed_height: int | None = None
+    awaits_reading: bool = False
 
     @classmethod
     def of_row(cls, row: Values) -> Self:
@@ -97,6 +101,10 @@ class Track:
         """Whether it can give way to the next term."""
         return self.is_sealed and not (self.backlog or self.has_events)
 
+    def in_term(self, view: View) -> View:
+        """Returns a view without the blocks of later terms."""
+        return replace(view, height=min(self.last_height or view.height, view.height))
+
     def leaves_alone(self, alarm: Any) -> bool:
         """Returns whether an alarm of its version belongs to a later term."""
         is_later = 0 < self.last_height < alarm.height and (
@@ -105,10 +113,13 @@ class Track:
         return self.is_resumed and bool(is_later or alarm.from_us >= self.inputs.end_us)
 
     def is_stale(self, from_us: int, to_us: int) -> bool:
-        """Returns whether its backlog may change a period."""
-        return any(
-            it.from_us <= to_us and (it.column or from_us <= it.to_us) for it in self.backlog
-        )
+        """Returns whether a part of a period is sure to be scanned again."""
+        return any(it.from_us < to_us and from_us < it.to_us for it in self.backlog)
+
+    def awaits_layer(self, from_us: int, to_us: int) -> bool:
+        """Returns whether only one of two layers is scanned for a period. The other renews it."""
+        stale = (it for it in self.backlog if it.from_us < to_us and from_us < it.to_us)
+        return self.is_corrected and len({it.as_recorded for it in stale}) == 1
 
     def outdate(self, from_us: int, to_us: int, column: str = "") -> None:
         """Has a period scanned again."""
@@ -127,7 +138,7 @@ class Track:
                 result[-1] = result[-1]._replace(to_us=max(result[-1].to_us, it.to_us))
             else:
                 result.append(it)
-        self.backlog = result
+        self.backlog, self.removed_height = result, None
         for it in periods:
             scanner = self.scanners.get(it.as_recorded)
             if scanner and (it.column or it.to_us > scanner.time_us):

@@ -4,17 +4,18 @@ A rule and twin have one such alarm of each kind, which every further failure re
 """
 
 from collections.abc import Iterable
-from itertools import chain
 from typing import Any, Final
 
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.database.bulk import all_rows
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
+from twinledger.mirror.episodes import corrections
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
 from twinledger.mirror.episodes.conditions import Condition
-from twinledger.mirror.episodes.pieces import END_US, GAP_US, State
-from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, State
+from twinledger.mirror.episodes.scanner import NULL
+from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import old_data, progress
@@ -91,27 +92,56 @@ def _note_recall(table: AlarmTable, twin_id: str, rule: str, height: int) -> Non
 
 def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) -> None:
     """Looks in a period for a failing condition, and for nulls that could hide an episode."""
+    key = track.twin_id, track.rule, track.rule_version, Kind.FAILURE
+    rows = table.select("alarm_id = ?", table.id_of(*key[:2], Kind.FAILURE))
+    row = next((it for it in rows if it.from_us < to_us and from_us < it.to_us), None)
+    is_filled = row is not None and _is_filled(table, track, row)
+    if last := _last_failing(table, track, *((0, END_US) if is_filled else (from_us, to_us))):
+        it, holds = last
+        period = {"from_us": it.start_us, "to_us": it.to_us, "basis_us": it.basis_us}
+        more = {"reason": it.reason, "holds": holds, "time_us": it.start_us}
+        _open(table, key, it.height, may_go_back=is_filled, **period, **more)
+    elif row:
+        verdict = Verdict.UNFOUNDED if is_filled else row.verdict
+        table.save([row._replace(holds=False, verdict=verdict)], rows)
+
+
+def _last_failing(
+    table: AlarmTable, track: Track, from_us: int, to_us: int
+) -> tuple[Episode, bool] | None:
+    """Returns the newest failure in a period, and whether it goes on."""
     condition = track.inputs.condition
     long_us = GAP_US if condition.in_total else condition.duration_us or GAP_US
-    layers = [Layer(table.store, track, it).episodes(from_us, to_us) for it in track.layers]
-    failing = [
-        it
-        for it in chain(*layers)
-        if it.state == State.FAILED or (it.state == State.DROPOUT and it.held_us >= long_us)
-        if it.height >= track.since_height
-    ]
-    if failing:
-        it = max(failing, key=lambda it: (it.height, it.start_us))
-        key = track.twin_id, track.rule, track.rule_version, Kind.FAILURE
-        period = {"from_us": it.start_us, "to_us": it.to_us, "basis_us": it.basis_us}
-        holds = it.end_us is None and it in layers[0]
-        more = {"reason": it.reason, "holds": holds, "time_us": it.start_us}
-        _open(table, key, it.height, **period, **more)
-    elif rows := table.select(
-        "alarm_id = ? AND holds AND from_us >= ? AND from_us < ?",
-        *(table.id_of(track.twin_id, track.rule, Kind.FAILURE), from_us, to_us),
-    ):
-        table.save([rows[0]._replace(holds=False)], rows)
+    query = f"""SELECT * FROM episodes WHERE {OF_LAYER} AND start_us >= ? AND start_us < ?
+        AND height >= ? AND (state = '{State.FAILED}' OR state = '{State.DROPOUT}' AND held_us >= ?)
+        ORDER BY height DESC, start_us DESC LIMIT 1"""  # noqa: S608 - only constants are put in
+    every = []
+    for layer in (Layer(table.store, track, it) for it in track.layers):
+        start_us = min([from_us, *(it.start_us for it in layer.episodes(from_us, from_us + 1))])
+        rows = all_rows(
+            table.store, query, *layer.key, start_us, to_us, track.since_height, long_us
+        )
+        every += [(it, it.end_us is None and not layer.as_recorded) for it in map(episode_of, rows)]
+    return max(every, key=lambda it: (it[0].height, it[0].start_us), default=None)
+
+
+def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:
+    """Returns whether late readings have filled an alarm's dropout.
+
+    It stands for all earlier failures too, so the stretches must be able to tell of each of those.
+    """
+    if row.reason != NULL or row.verdict == Verdict.UNFOUNDED or track.past:
+        return False
+    period = row.from_us, row.to_us
+    if track.is_stale(*period) or _last_failing(table, track, *period):
+        return False
+    if (layer := Layer(table.store, track)).is_unchecked(*period):
+        return False
+    query = "SELECT DISTINCT detail FROM firings WHERE twin_id = ? AND rule = ? AND failed"
+    details = all_rows(table.view.connection, query, track.twin_id, track.rule)
+    is_alone = all(_is_judged(track.inputs.condition, it) for (it,) in details)
+    from_us = min([row.from_us, *(it.start_us for it in layer.episodes(*period))])
+    return is_alone and not corrections.last_height(table.view, track, from_us, row.to_us)
 
 
 def note_debt(table: AlarmTable, track: Track) -> None:
@@ -143,10 +173,18 @@ def _is_long_closed(table: AlarmTable, alarm: Alarm) -> bool:
     )
 
 
-def _open(table: AlarmTable, key: tuple[str, str, int, Kind], height: int, **columns: Any) -> None:
+def _open(
+    table: AlarmTable,
+    key: tuple[str, str, int, Kind],
+    height: int,
+    *,
+    may_go_back: bool = False,
+    **columns: Any,
+) -> None:
     twin_id, rule, version, kind = key
     rows = table.select("alarm_id = ?", alarm_id := table.id_of(twin_id, rule, kind))
     alarm = rows[0] if rows else Alarm(alarm_id, twin_id, NOTICE_FAILED, rule, version, kind)
-    if height >= alarm.height:
+    if may_go_back or height >= alarm.height or alarm.verdict == Verdict.UNFOUNDED:
+        alarm = alarm._replace(verdict=Verdict.NOT_CHECKED)
         alarm = table.arisen(alarm, height)._replace(rule_version=version, state=AlarmState.OPEN)
         table.save([alarm._replace(time_us=alarm.block_time_us)._replace(**columns)], rows)

@@ -98,6 +98,10 @@ class Snapshot:
                 stack.callback(timer.cancel)
             return list(cursor.execute(query, parameters).fetchall())
 
+    def rows_of_files(self, query: str) -> list[Any]:
+        """Does the same for a query that has no rows without a file, and is quick in that case."""
+        return self.rows(query) if "read_parquet" in query else []
+
     def samples(
         self,
         slots: Slots,
@@ -107,6 +111,7 @@ class Snapshot:
         after_height: int = 0,
         height: int = INT_MAX,
         recorded_by: int = INT_MAX,
+        corrected_by: int = INT_MAX,
         as_recorded: bool = False,
     ) -> str:
         """Returns the samples recorded between two heights, as they were at `height`.
@@ -120,7 +125,8 @@ class Snapshot:
         files = [each for each in files if each.first_height <= min(height, recorded_by)]
         period = _within(from_us, to_us, after_height, min(height, recorded_by))
         recorded = self._scan(Kind.SAMPLES, files, wanted, period)
-        if as_recorded or not self._files(Kind.CORRECTIONS, wanted, from_us, to_us, after_height):
+        height = 0 if as_recorded else min(height, corrected_by)
+        if not height or not self._files(Kind.CORRECTIONS, wanted, from_us, to_us, after_height):
             return statements.corrected(recorded, None)
         changes = self.corrections(wanted, from_us, to_us, after_height=after_height, height=height)
         return statements.corrected(recorded, changes)

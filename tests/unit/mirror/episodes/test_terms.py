@@ -9,11 +9,9 @@ from tests.support.mirror.episodes import WARM, Watched, at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.versions import storing
-from twinledger.mirror.episodes import matches, scans, terms
+from twinledger.mirror.episodes import renewals, scans, terms
 from twinledger.mirror.episodes.checking import check_episodes, forget_episodes
-from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.mirror.episodes.terms import Term
 from twinledger.twins.reading import find_twin
 
@@ -61,16 +59,6 @@ def summary(box):
     return [tuple(getattr(it, name) for name in names) for it in box.alarms()]
 
 
-def rebuild(box):
-    def forget(store):
-        for table in episode_schema.TABLES:
-            store.execute(table.delete())
-
-    destroy_private(box.kept.lake.folder.parent)
-    box.writer.store_episodes(forget)
-    box.restart()
-
-
 def copy_state(box, known_height=0):
     """The mirror has all blocks, but not the records of those after a height."""
     box.writer.store_episodes(lambda store: storing.cut(store, known_height))
@@ -106,7 +94,7 @@ def test_a_mirror_that_was_down_or_is_rebuilt_has_the_alarms_of_a_live_one(box, 
     assert [it[:2] for it in expected] == starts
     play(box, story, is_live=False)
     assert summary(box) == expected
-    rebuild(box)
+    box.rebuild()
     assert summary(box) == expected
     assert check_episodes(box.database) == []
 
@@ -117,7 +105,7 @@ def test_a_new_mirror_says_that_it_lacks_earlier_terms_until_it_has_replayed_the
     play(box, story, is_live=True)
     expected = summary(box)
     copy_state(box)
-    rebuild(box)
+    box.rebuild()
     assert any("earlier rules" in it for it in warnings(box))
     replay(box)
     assert summary(box) == expected
@@ -147,7 +135,7 @@ def test_going_through_the_terms_again_after_a_repair_changes_no_alarm(public):
 @pytest.mark.slow
 def test_a_term_is_finished_however_many_steps_and_restarts_it_takes(public, monkeypatch):
     monkeypatch.setattr(scans, "READINGS_MAX", 1)
-    monkeypatch.setattr(matches, "EVENTS_MAX", 1)
+    monkeypatch.setattr(renewals, "EVENTS_MAX", 1)
     public.adopt()
     for start in range(40, 360, 40):
         public.send(spell(start))
@@ -182,7 +170,7 @@ def test_a_rebuilt_mirror_picks_the_same_alarms_within_dead_times(private):
         private.settle()
     expected = summary(private)
     assert [it[1] for it in expected] == [*map(at, starts[::3])]
-    rebuild(private)
+    private.rebuild()
     assert summary(private) == expected
 
 
@@ -198,7 +186,7 @@ def test_a_rebuilt_mirror_has_the_failures_of_a_replaced_version(public):
     public.adopt("when telemetry.heat > 8 then set desired.open = false on feeds")
     public.send(spell(40))
     public.adopt(HOT, 2)
-    rebuild(public)
+    public.rebuild()
     assert [(it.name, it.rule_version) for it in public.alarms()] == [("rule-failed", 1)]
 
 
@@ -260,7 +248,7 @@ def test_a_closed_alarm_whose_value_still_holds_stays_closed_in_a_rebuilt_mirror
     (alarm,) = private.alarms()
     private.run(op.close_alarm("box", "warm", alarm.version))
     private.append(time_us=at(now + 300))
-    rebuild(private)
+    private.rebuild()
     assert (private.alarms(), len(private.alarms("closed"))) == ([], 1)
 
 

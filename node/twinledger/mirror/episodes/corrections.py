@@ -1,0 +1,63 @@
+"""Finds the corrections that bear on a period of a rule's readings, public or private."""
+
+from typing import NamedTuple
+
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.sources import Inputs, Source
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql.bindings import slots_of
+from twinledger.mirror.reading.view import View
+
+
+class Correction(NamedTuple):
+    """The samples that one block has corrected in one hour of a series."""
+
+    height: int
+    from_us: int
+    to_us: int
+    source: Source
+
+
+def periods(
+    view: View, inputs: Inputs, from_us: int, to_us: int, *, with_previous: bool = False
+) -> list[Lookup]:
+    """Returns, for each series, the times of the samples that bear on an episode.
+
+    Those are the samples in it and at its end. Unless one series alone decides, or `with_previous`,
+    the sample before it counts too, since its value holds.
+    """
+    result = [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
+    if inputs.condition.is_simple and not with_previous:
+        return result
+    earlier = nearest(view, [it._replace(from_us=0, to_us=from_us) for it in result], -1)
+    pairs = zip(result, earlier, strict=True)
+    return [it._replace(from_us=own[-1][0] if own else 0) for it, own in pairs]
+
+
+def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
+    """Returns the last corrections in some periods, the newest first."""
+    select = "SELECT height, min(time_us), max(time_us) + 1"
+    order, result = f"ORDER BY 1 DESC, 2 LIMIT {count}", []
+    for source, from_us, to_us, *_ in wanted:
+        query = f"""{select} FROM corrections WHERE twin_id = ? AND series = ?
+            AND time_us >= ? AND time_us < ? AND height <= ? GROUP BY height, hour_us {order}"""
+        key = source.twin_id, source.key.removeprefix(SERIES_PREFIX)
+        rows = all_rows(view.connection, query, *key, from_us, to_us, view.height)
+        if source.bound and (slots := slots_of([source.bound])):
+            table = view.lake.corrections(slots, from_us, to_us, height=view.height)
+            rows += view.lake.rows_of_files(f"""{select} FROM {table} WHERE target_slot IS NOT NULL
+                GROUP BY height, time_us // {HOUR_US} {order}""")
+        result += [Correction._make((*it, source)) for it in rows]
+    return sorted(result, key=lambda it: -it.height)[:count]
+
+
+def last_height(view: View, track: Track, from_us: int, to_us: int) -> int:
+    """Returns the last block of a track's term with a correction that bears on an episode, or 0."""
+    if not track.is_corrected:
+        return 0
+    view = track.in_term(view)
+    last = newest(view, periods(view, track.inputs, from_us, to_us), 1)
+    return last[0].height if last else 0

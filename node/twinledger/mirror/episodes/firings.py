@@ -1,0 +1,69 @@
+"""The events that a track's rule has raised on the ledger."""
+# ruff: noqa: S608 - only constants become part of a statement
+
+from collections.abc import Iterable, Sequence
+from itertools import takewhile
+from typing import Final, NamedTuple
+
+from twinledger.mirror.database import bulk
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable
+from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.rules.records import version_name
+
+_EVENT: Final = """a.version, a.height, a.block_time_us,
+    coalesce(a.observed_at_us, a.block_time_us), a.name, a.authors"""
+
+
+class Firing(NamedTuple):
+    """An event that a rule has raised, and the alarm that has had it so far."""
+
+    version: int
+    height: int
+    block_time_us: int
+    time_us: int
+    name: str
+    author: str
+    alarm_id: str = ""
+
+
+def new_events(table: AlarmTable, track: Track, count: int) -> list[Firing]:
+    """Returns the next events that no alarm has yet."""
+    if table.is_private:
+        return []
+    query = f"""SELECT {_EVENT} FROM alarms a WHERE twin_id = ? AND version > ? AND rule = ?
+        AND height <= ? AND NOT EXISTS (
+            SELECT 1 FROM episode_firings f WHERE f.twin_id = a.twin_id AND f.version = a.version)
+        ORDER BY version LIMIT {count}"""
+    height = min(table.view.height, track.until_height or END_US)
+    key = track.twin_id, track.judged_version, track.rule, height
+    events = (Firing(*it) for it in bulk.all_rows(table.view.connection, query, *key))
+    own = version_name(track.rule, track.rule_version)
+    # The block that ends a version may have events of the next.
+    return [*takewhile(lambda it: it.height != track.until_height or it.author == own, events)]
+
+
+def of_rows(table: AlarmTable, rows: Iterable[Alarm]) -> list[Firing]:
+    """Returns the firings that some alarms have had so far."""
+    query = f"""SELECT {_EVENT}, alarm_id FROM episode_firings JOIN alarms a
+        USING (twin_id, version) WHERE alarm_id = ?"""
+    ids = (it.alarm_id for it in rows if it.firings)
+    return [Firing(*it) for each in ids for it in bulk.all_rows(table.store, query, each)]
+
+
+def span_of(track: Track, firing: Firing) -> tuple[int, int]:
+    """Returns the sample time that a firing is about. A fast clock's sample fires at block time."""
+    condition = track.inputs.condition
+    may_lead = (
+        condition.has_samples and firing.block_time_us - firing.time_us <= condition.duration_us
+    )
+    time_us = max(firing.time_us, 0)
+    return max(time_us - condition.duration_us, 0), time_us + may_lead * SAMPLE_LEAD_US_MAX + 1
+
+
+def fired(alarm: Alarm, firings: Sequence[Firing]) -> Alarm:
+    """Returns an alarm with the block and the time of its newest firing."""
+    it = max(firings)
+    alarm = alarm._replace(firings=len(firings), time_us=it.time_us, known_us=0, wake_us=None)
+    return alarm._replace(version=it.version, height=it.height, block_time_us=it.block_time_us)

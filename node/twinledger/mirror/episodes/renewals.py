@@ -1,0 +1,192 @@
+"""Brings a track's stored alarms in line with its episodes and firings.
+
+An alarm keeps its id and its date. One that has lost its episode is unfounded only if that is
+certain: otherwise it stays open, as not checked.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from operator import attrgetter
+from typing import Final
+
+from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes import corrections, dating, lookups, troubles
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
+from twinledger.mirror.episodes.dead_times import DeadTimes
+from twinledger.mirror.episodes.figures import RETURNING, corrected, with_figures
+from twinledger.mirror.episodes.firings import Firing, fired, new_events, span_of
+from twinledger.mirror.episodes.matches import Match, Period
+from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.twins.rules.deciding import NOTICE_FAILED
+from twinledger.twins.rules.records import split_version_name, version_name
+
+EVENTS_MAX: Final = 1_000
+"""The new events of one track that one step takes."""
+
+
+def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> bool:
+    """Renews the alarms of some periods and of new events. Returns whether more events wait."""
+    condition, events = track.inputs.condition, new_events(table, track, EVENTS_MAX)
+    own, others = defaultdict[str, list[Firing]](list), []
+    for it in events:
+        is_own = it.author == version_name(track.rule, track.rule_version)
+        if is_own and it.name in condition.names:
+            own[it.name].append(it)
+        else:
+            names = track.twin_id, it.name, *split_version_name(it.author)
+            alarm = Alarm(table.id_of(track.twin_id, it.version), *names, Kind.EVENT)
+            if it.name == NOTICE_FAILED and troubles.is_settled(
+                table.view, track, it.author, it.height
+            ):
+                alarm = alarm._replace(verdict=Verdict.UNFOUNDED)
+            others.append(fired(alarm, [it]))
+        track.judged_version = it.version
+    table.save(others, ())
+    links = [(it.twin_id, it.version, it.alarm_id) for it in others]
+    bulk.upsert(table.store, episode_schema.firings, links)
+    for name in condition.names:
+        spans = [(span_of(track, it), it) for it in own[name]]
+        # An episode may take a firing from the one before it, and hold back the next.
+        earlier_us, later_us = condition.duration_us, condition.rule.dead_time_us
+        wanted = [(max(start - earlier_us, 0), end + later_us) for start, end in periods]
+        wanted += [span for span, _ in spans]
+        for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
+            new = [it for span, it in spans if from_us <= span[0] < to_us]
+            _renew(Period(table, track, name, (from_us, min(to_us, END_US)), new))
+    return len(events) == EVENTS_MAX
+
+
+def _united(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    result: list[tuple[int, int]] = []
+    for from_us, to_us in sorted(periods):
+        if result and from_us <= result[-1][1]:
+            result[-1] = result[-1][0], max(result[-1][1], to_us)
+        else:
+            result.append((from_us, to_us))
+    return result
+
+
+def _renew(period: Period) -> None:
+    table, matches, rest = period.table, period.matches, {it.alarm_id: it for it in period.rows}
+    result = list[tuple[Alarm, list[Firing]]]()
+    for match in matches:
+        match.rows += [rest.pop(it.alarm_id) for it in match.firings if it.alarm_id in rest]
+    for firing in period.lone:
+        row = rest.pop(firing.alarm_id, None) or _new(period, "fired", firing.version)
+        result.append((_without_episode(period, row, firing), [firing]))
+    for row in rest.values():
+        time_us = END_US if row.state == AlarmState.PENDING else row.time_us
+        if near := period.near(row.from_us, row.to_us, time_us):
+            near[0].rows.append(row)
+        elif row.state != AlarmState.PENDING:
+            result.append((_without_episode(period, row, None), []))
+    dead_times = _earlier_dead_times(period)
+    for match in matches:
+        match.rows.sort(key=lambda it: (it.state == AlarmState.PENDING, it.from_us))
+        if alarm := _alarm(period, match, dead_times.end_us(match.anchor)):
+            result.append((alarm, match.firings))
+            dead_times.begin(alarm, match.anchor)
+        merged = (it for it in match.rows[1:] if it.state != AlarmState.PENDING)
+        result += [(it._replace(state=AlarmState.MERGED, firings=0), []) for it in merged]
+    gone = {it.alarm_id for it in period.rows} - {it.alarm_id for it, _ in result}
+    bulk.delete(table.store, episode_schema.alarms, [(it,) for it in gone])
+    table.save((it for it, _ in result), period.rows)
+    links = [
+        (alarm.twin_id, it.version, alarm.alarm_id)
+        for alarm, firings in result
+        for it in firings
+        if it.alarm_id != alarm.alarm_id
+    ]
+    bulk.upsert(table.store, episode_schema.firings, links)
+
+
+def _earlier_dead_times(period: Period) -> DeadTimes:
+    dead_us = period.track.inputs.condition.rule.dead_time_us
+    dead_times = DeadTimes(dead_us)
+    for row in period.stored(period.from_us - dead_us, period.from_us) if dead_us else ():
+        own = period.layer.episodes(row.from_us, row.to_us)
+        dead_times.begin(row, next((it for it in own if it.state == State.HELD), None))
+    return dead_times
+
+
+def _new(period: Period, *cause: object) -> Alarm:
+    alarm_id = period.table.id_of(*period.key, *cause)
+    while period.table.select("alarm_id = ?", alarm_id):
+        alarm_id = period.table.id_of(alarm_id)
+    track = period.track
+    return Alarm(alarm_id, *period.key, peak_path=track.peak_path, unit=track.unit)
+
+
+def _alarm(period: Period, match: Match, free_us: int) -> Alarm | None:
+    anchor, firings = match.anchor, match.firings
+    known = [it for it in match.rows if it.state != AlarmState.PENDING]
+    # A part of an episode could look newer than the closing that covers the whole.
+    is_part = period.track.is_stale(anchor.start_us - 1, anchor.to_us + 1)
+    is_part = is_part and period.table.has_closings(*period.key[:2])
+    is_ready = not (is_part or period.track.awaits_layer(anchor.start_us, anchor.to_us))
+    is_ready &= not period.track.is_stale(anchor.start_us, anchor.start_us + 1)
+    if not (known or firings or (is_ready and period.is_news(match, free_us))):
+        return None
+    alarm = match.rows[0] if match.rows else _new(period, anchor.start_us)
+    verdict = Verdict.AGREED if firings else Verdict.MISSED
+    alarm = alarm._replace(verdict=verdict, firings=0)
+    seen = {it: getattr(alarm, it) for it in RETURNING} if is_part else {}
+    removed = match.removal.episode if match.removal else None
+    alarm = with_figures(period, alarm, (anchor.start_us, anchor.to_us), removed)
+    alarm = alarm._replace(**seen) if seen else alarm
+    if firings:
+        alarm = fired(alarm, firings)
+        if any(it.state == AlarmState.OPEN for it in known[1:]):  # a closed part hides no other
+            return alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
+        return alarm
+    return _dated(period, match, alarm, free_us)
+
+
+def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
+    """Returns an alarm without a firing with its block and its time."""
+    anchor, known = match.anchor, (it for it in match.rows if it.state != AlarmState.PENDING)
+    founded = (it for it in known if it.verdict != Verdict.UNFOUNDED)
+    last = max(founded, key=attrgetter("height", "known_us"), default=None)
+    if last and not _was_a_part(last, alarm, anchor):
+        names = ("version", "height", "block_time_us", "known_us")
+        alarm = alarm._replace(**{it: getattr(last, it) for it in names})
+    else:
+        made_height = period.made_height(match)
+        alarm = dating.arisen(period.table, period.layer, alarm, anchor, free_us, made_height)
+    if alarm.kind == Kind.TOTAL:
+        return alarm._replace(time_us=lookups.total_reached_us(period.layer) or alarm.time_us)
+    free_us = free_us if free_us < anchor.to_us else 0  # a late episode began that dead time
+    return alarm._replace(
+        time_us=max(anchor.start_us + period.track.inputs.condition.duration_us, free_us)
+    )
+
+
+def _without_episode(period: Period, row: Alarm, firing: Firing | None) -> Alarm:
+    """Returns a firing, or an earlier alarm, that no episode bears out."""
+    view, track = period.table.view, period.track
+    span = span_of(track, firing) if firing else (row.from_us, row.to_us)
+    if span[1] == END_US:  # or it would take in every later episode
+        span = span[0], max(span[0], row.moment_us, row.time_us) + 1
+    row = fired(row, [firing]) if firing else row
+    row = row._replace(from_us=span[0], to_us=span[1])
+    if track.is_stale(*span) and row.state != AlarmState.PENDING:
+        return row
+    if track.is_stale(*span) or period.layer.is_unchecked(*span):
+        return row._replace(verdict=Verdict.NOT_CHECKED, holds=None)
+    alarm = with_figures(period, row, (span[0], firing.time_us + 1 if firing else span[1]))
+    alarm = alarm._replace(to_us=span[1], holds=False)
+    height = 0 if period.is_complete else corrections.last_height(view, track, *span)
+    if height >= row.height and row.verdict != Verdict.UNFOUNDED:  # it may have removed the episode
+        if alarm.recorded_start_us is None:  # an earlier correction had made it
+            alarm = corrected(alarm, height, row) if row.start_us is not None else row
+        return alarm._replace(verdict=Verdict.AGREED if firing else Verdict.MISSED)
+    if firing and not lookups.is_refutable(view, track, span[0], firing.height):
+        return alarm._replace(verdict=Verdict.NOT_CHECKED, holds=None)
+    return alarm._replace(verdict=Verdict.UNFOUNDED)
+
+
+def _was_a_part(row: Alarm, alarm: Alarm, episode: Episode) -> bool:
+    """Returns whether a row was dated by an episode's end alone, in a scan of the newest first."""
+    is_longer = episode.start_us < row.from_us and not alarm.corrected_height
+    return is_longer and episode.height <= row.height

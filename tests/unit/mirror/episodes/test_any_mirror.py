@@ -1,0 +1,131 @@
+"""Alarms follow from the blocks: a mirror that is live, fitful, down or rebuilt lists the same."""
+
+import math
+import random
+from functools import partial
+
+import pytest
+
+from tests.support.lengths import by_length, only_full
+from tests.support.mirror.alarm_stories import WITHDRAWN, listed, minute_of, play, story_of
+from tests.support.mirror.episodes import Watched
+from twinledger.mirror.episodes import scans
+
+pytestmark = pytest.mark.slow
+
+HOT = "telemetry.heat > 8"
+OTHERS = [
+    f"{HOT} for 25m in total",
+    "telemetry.heat > telemetry.limit for 10m",
+    "telemetry.heat - before.telemetry.heat > 2",
+    "silent(telemetry.heat) for 10m",
+]
+
+
+@pytest.fixture
+def mirrors(box, tmp_path, monkeypatch):
+    """Plays stories, and yields each with its alarms in four mirrors, the live one first."""
+
+    def lists(conditions, **options):
+        seeds = range(by_length(4 if box.is_private else 12, 48))
+        stories = {
+            f"s{it}": story_of(it, conditions[it % len(conditions)], **options) for it in seeds
+        }
+        play(box, stories, partial(keep_up, box, stories, set()))
+        every = [listed(box, stories)]
+        box.rebuild()
+        every.append(listed(box, stories))
+        for name, steps in ("down", [0]), ("fitful", [0, 0, 0, 1, 2, 5]):
+            with Watched(tmp_path / f"{name}.db", tmp_path / name, is_private=box.is_private) as it:
+                play(it, stories, partial(stumble, it, random.Random(1), steps))
+                every.append(listed(it, stories))
+            monkeypatch.setattr(scans, "READINGS_MAX", 4)
+        assert any(it.corrected_at for own in every[0].values() for it in own)
+        return [(story, [it[twin_id] for it in every]) for twin_id, story in stories.items()]
+
+    return lists
+
+
+def keep_up(box, stories, founded):
+    """Does all work, and checks that no correction has dismissed an alarm."""
+    rows = {*box.stored("SELECT twin_id, alarm_id FROM episode_alarms WHERE state = 'open'")}
+    kept = {
+        *box.stored("SELECT twin_id, alarm_id FROM episode_alarms WHERE verdict != 'unfounded'")
+    }
+    for twin_id, _ in founded - kept:
+        assert (minute_of(box.chain.now_us), "send") in [it[:2] for it in stories[twin_id].steps]
+    founded.clear()
+    founded |= rows
+
+
+def stumble(box, chance, steps):
+    for _ in range(chance.choice(steps)):
+        box.kept.catch_up()
+        box.keepers.step(box.keepers.both[box.is_private], box.kept.now_us())
+    if chance.random() < 0.1:
+        box.restart()
+
+
+def reference(story, minutes, tick=math.inf):
+    """Start, end and peak of the long stretches above 8, with the corrections before a tick."""
+    samples = dict(each for it in story.steps if it[1] == "send" for each in it[3])
+    samples |= {it[3]: it[5] for it in story.steps if it[1] == "change" and it[0] < tick}
+    result = []
+    for minute, value in sorted(it for it in samples.items() if it[1] not in (None, WITHDRAWN)):
+        if result and result[-1][1] is None:
+            result[-1][1:] = None if value > 8 else minute, max(result[-1][2], value)
+        elif value > 8:
+            result.append([minute, None, value])
+    return [tuple(it) for it in result if (it[1] or math.inf) - it[0] >= minutes]
+
+
+def is_borne_out(story, minutes, alarm):
+    ticks = (it[0] for it in story.steps if it[1] == "change")
+    return alarm.figures in reference(story, minutes) or any(
+        alarm.before in reference(story, minutes, it) for it in ticks
+    )
+
+
+@pytest.mark.parametrize("minutes", [10, *only_full([0])])
+def test_each_mirror_lists_the_long_episodes_and_those_that_corrections_removed(mirrors, minutes):
+    for story, (live, *others) in mirrors([HOT + f" for {minutes}m" * bool(minutes)]):
+        assert others == [live] * 3, story
+        assert all(is_borne_out(story, minutes, it) for it in live), story
+        for it in reference(story, minutes):
+            assert [each.figures[1] for each in live if each.figures].count(it[1]) == 1, story
+
+
+def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
+    for story, (live, *others) in mirrors(OTHERS):
+        assert others == [live] * 3, story
+
+
+@pytest.mark.full
+def test_no_mirror_closes_an_alarm_that_arose_after_the_last_closing(mirrors):
+    for story, every in mirrors([f"{HOT} for 10m"], closes=True):
+        stateless = [[it._replace(state="") for it in own] for own in every]
+        assert stateless == stateless[:1] * 4, story
+        last = max((it[0] for it in story.steps if it[1] == "close"), default=0)
+        seen = [
+            (start, end or tick)
+            for tick in range(last + 1)
+            for start, end, _ in reference(
+                story._replace(steps=[it for it in story.steps if it[0] < tick]), 10
+            )
+            if start + 10 <= tick
+        ]
+        for alarm in (it for own in every for it in own if it.state == "closed"):
+            spans = [(it[0], it[1] or math.inf) for it in (alarm.figures, alarm.before) if it]
+            assert any(a < end and start <= b for start, end in spans for a, b in seen), story
+
+
+@pytest.mark.full
+def test_each_mirror_lists_an_episode_unless_an_alarm_s_dead_time_covers_it(mirrors):
+    for story, every in mirrors([f"{HOT} for 10m at most once in 30m"]):
+        for own in every:
+            assert all(is_borne_out(story, 10, it) for it in own), story
+            ends = [each[1] or math.inf for it in own for each in (it.figures, it.before) if each]
+            for _, end, _ in reference(story, 10):
+                assert any(it <= (end or math.inf) <= it + 30 or it == math.inf for it in ends), (
+                    story
+                )

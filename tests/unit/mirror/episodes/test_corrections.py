@@ -1,0 +1,137 @@
+"""What corrections and later readings make of an alarm, in a live mirror and in a rebuilt one."""
+
+import pytest
+
+from tests.support.execution.chain import MAKER
+from tests.support.mirror.alarm_stories import Story, listed, play
+from tests.support.mirror.episodes import at
+from twinledger.client import operations as op
+from twinledger.mirror.alarms import queries, sentences
+from twinledger.mirror.episodes import removals
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.series.corrections import SampleChange
+
+pytestmark = pytest.mark.slow
+
+WARM = "telemetry.heat > 8 for 10m"
+TOTAL = "telemetry.heat > 8 for 25m in total"
+
+
+def send(tick, samples):
+    return tick, "send", "heat", [*samples.items()]
+
+
+def change(tick, minute, old, new):
+    return tick, "change", "heat", minute, old, new
+
+
+def outcome(box, *steps, condition=WARM, rebuilds=True):
+    """Returns the state, the figures and the earlier figures of each alarm."""
+    stories = {"case": Story(condition, steps)}
+    play(box, stories, box.settle)
+    live = listed(box, stories)
+    if rebuilds:
+        box.rebuild()
+        assert listed(box, stories) == live
+    return [(it.state, it.figures, it.before) for it in live["case"]]
+
+
+def test_a_late_reading_refutes_an_alarm_that_a_correction_has_made(box):
+    steps = send(3, {1: 4.0, 2: None}), change(20, 2, None, 12.0), send(30, {9: 4.0})
+    assert outcome(box, *steps) == []
+
+
+def test_a_correction_that_was_taken_back_is_not_shown(box):
+    steps = send(20, {1: 12.0, 15: 4.0}), change(21, 1, 12.0, 9.0), change(22, 1, 9.0, 12.0)
+    assert outcome(box, *steps) == [("open", (1, 15, 12), None)]
+
+
+@pytest.mark.parametrize("condition", [WARM, TOTAL])
+def test_an_alarm_between_two_corrections_is_open_despite_an_earlier_closing(box, condition):
+    steps = send(40, {1: 4.0, 31: 4.0}), (41, "close"), change(42, 1, 4.0, 12.0)
+    steps += (change(43, 1, 12.0, 5.0),)
+    assert outcome(box, *steps, condition=condition) == [("open", None, (1, 31, 12))]
+
+
+def test_a_reading_in_order_ends_an_episode_between_two_corrections(box):
+    steps = send(1, {1: 4.0}), change(20, 1, 4.0, 12.0), change(21, 1, 12.0, 4.0)
+    assert outcome(box, *steps, send(30, {30: 4.0})) == [("open", None, (1, 30, 12))]
+
+
+def test_an_alarm_whose_start_is_corrected_stays_one_with_its_firing(public):
+    steps = send(50, {1: 12.0, 20: 9.0, 40: 4.0}), change(51, 1, 12.0, 4.0)
+    assert outcome(public, *steps) == [("open", (20, 40, 9), (1, 40, 12))]
+    assert ([it.firings for it in public.alarms()], public.alarms("unfounded")) == ([1], [])
+
+
+def test_a_correction_opens_no_firing_that_the_readings_have_refuted(public):
+    steps = send(50, {2: 4.0, 5: 4.0, 21: 4.0}), send(51, {1: 9.0, 20: 9.0})
+    assert outcome(public, *steps, change(52, 5, 4.0, 5.0)) == []
+    assert len(public.alarms("unfounded")) == 1
+
+
+def test_readings_that_were_corrected_in_time_add_to_no_total(box):
+    steps = send(21, {1: 90.0, 11: 90.0, 21: 4.0}), change(22, 1, 90.0, 4.0)
+    assert outcome(box, *steps, send(50, {40: 9.0, 48: 4.0}), condition=TOTAL) == []
+
+
+def test_a_correction_that_joins_an_open_alarm_to_a_closed_one_leaves_it_open(private):
+    steps = send(40, {1: 14.0, 15: 4.0}), (41, "close"), send(42, {20: 9.0, 35: 4.0})
+    assert outcome(private, *steps, change(43, 15, 4.0, 9.0))[0][:2] == ("open", (1, 35, 14))
+
+
+@pytest.mark.parametrize("limit", ["CORRECTIONS_MAX", "SCANS_MAX", "READINGS_MAX"])
+def test_a_search_that_meets_a_limit_dismisses_no_alarm(public, monkeypatch, limit):
+    monkeypatch.setattr(removals, limit, 0)
+    steps = send(40, {1: 4.0, 31: 4.0}), change(42, 1, 4.0, 12.0), change(43, 1, 12.0, 5.0)
+    steps += (change(44, 31, 4.0, 5.0),)
+    assert outcome(public, *steps, rebuilds=False) == [("open", None, (1, 31, 12))]
+
+
+def test_correcting_away_an_episode_from_before_the_rule_raises_no_alarm(box):
+    box.send([(0, 12.0), (12, 12.0), (20, 4.0)])
+    box.adopt()
+    box.change(0, 12.0, 4.0)
+    assert box.alarms() == []
+
+
+def test_a_refuted_alarm_does_not_pass_to_an_episode_that_has_only_begun(box):
+    box.adopt()
+    box.send([(0, 12.0)])
+    box.settle(11)
+    assert box.alarms()
+    box.append(time_us=box.kept.now_us())
+    box.kept.waited_us = 0
+    box.send([(2, 4.0), (8, 12.0)])
+    assert box.alarms() == []
+
+
+def test_a_later_harmless_correction_does_not_hide_who_changed_an_alarm(box):
+    box.adopt()
+    box.run(op.put_rule("box", op.rule("member:maker", [*Permission])))
+    if box.is_private:
+        box.run(op.bind_series("box", ["heat"], ["member:utility", "member:maker"]))
+    box.send([(0, 99.0), (15, 4.0)])
+    first = SampleChange(at(0), 99.0, 4.0, False)
+    if box.is_private:
+        box.files.correct(box.slot(), first, by=MAKER)
+    else:
+        box.run(*box.correction("box", "heat", first), by=[MAKER])
+    box.change(15, 4.0, 4.5)
+    box.settle()
+    with box.view() as view:
+        text = sentences.correction(*queries.page(view).items)
+    assert text.startswith("Corrected by utility/admin")
+    assert "and earlier by maker/admin. Before: 15 minutes, peak 99." in text
+
+
+def test_late_readings_dismiss_the_trouble_of_dropouts_once_they_fill_them_all(box):
+    box.adopt()
+    box.send([(40, None), (55, 4.0), (60, None), (75, 4.0)])
+    assert [it.from_us for it in box.alarms()] == [at(60)]
+    box.send([(62, 4.0)])
+    assert [it.from_us for it in box.alarms()] == [at(40)]
+    box.send([(42, 4.0)])
+    assert box.alarms() == []
+    box.send([(80, None), (95, 4.0)])
+    assert [it.from_us for it in box.alarms()] == [at(80)]
