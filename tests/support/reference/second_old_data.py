@@ -147,6 +147,8 @@ class DecidingByAge(Deciding):
             self.plan(support.time, moment)
             self.ages.append(age)
             self.last = age
+            if self.rule.tree["dead_time_us"] and (late := self.memory.load()["late"]):
+                late[ACTED] = min(late[ACTED], max(late[UNTIL] + support.age, 1))
 
     def ask(self, moment: Moment) -> None:
         has_begun, self.has_begun, run, by_age = self.has_begun, False, self.run, self.by_age

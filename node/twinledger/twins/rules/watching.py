@@ -341,6 +341,8 @@ class Watcher:
             self._newest = len(self.ages)
             self.ages.append(paid)
             self._subject.fire(reading.time_us, read)
+            if self._dead_time_us and (late := self._memory().late) is not None:
+                late.acted_us = min(late.acted_us, max(late.until_us + paid.age_us, 1))
 
     def _settle_debt(self) -> None:
         # With a dead time it outlasts the run, because the next one may be held back.

@@ -580,6 +580,12 @@ def test_late_samples_send_one_command_in_a_dead_time(has_sent):
     assert sum(sends(at(chain, minute, live(t=values))) for minute, values in steps) == 1
 
 
+def test_a_late_run_does_not_pay_again_what_the_present_one_has_paid_in_a_dead_time():
+    chain = under_3("when telemetry.t > 100 at most once in 1h then send stop within 5m")
+    steps = (61, {57: 20}), (63, {56: 130, 59: 130, 61: 20}), (64, {60: 130})
+    assert sum(sends(at(chain, minute, live(t=values))) for minute, values in steps) == 1
+
+
 def test_a_flag_that_a_related_duration_sets_counts_although_a_slow_sample_came_meanwhile():
     flag = "when door for 10m then set alarm = true"
     chain = with_tank("related(feeds).alarm && telemetry.lab > 5", flag)
