@@ -93,6 +93,7 @@ class Spell:
         confirmed: Whether readings, and not only a value that holds, span the rule's duration.
         not_checked: The reason, if it is no episode; else empty.
         in_part: Whether it borders on a time that is not checked for you. It has no peak then.
+        is_sum: Whether it is the sum of several spells between its start and its end.
     """
 
     start_us: int
@@ -106,24 +107,25 @@ class Spell:
     confirmed: bool = False
     not_checked: str = ""
     in_part: bool = False
+    is_sum: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class AlarmCorrection:
-    """The last correction of an alarm's readings, if corrections have changed its figures.
+    """The correction that has given an alarm its present figures.
 
     Attributes:
         reason: Why, in the words of its authors.
         origin: Who made it, and when.
         before: The episode without the corrections; None if there was none. If one correction made
             the alarm and another removed it, this is the episode between them.
-        earlier_authors: Who else has corrected its readings.
+        other_authors: Who else has corrected readings of its period.
     """
 
     reason: str
     origin: Origin
     before: Spell | None
-    earlier_authors: tuple[IdentityName, ...] = ()
+    other_authors: tuple[IdentityName, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,7 +196,7 @@ class AlarmGroup:
         count: Their number.
         newest: The one of the newest block. A closing through it covers all.
         latest: The one with the latest time, if that is another, as after an upload of old
-            readings. It tells how the twin is doing.
+            readings. It tells how the twin is doing, so one that was corrected away comes last.
     """
 
     count: int

@@ -6,7 +6,6 @@ from typing import Final
 
 from sqlalchemy import func, select
 
-from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.alarms import access
 from twinledger.mirror.alarms.answers import AlarmCorrection, Spell
@@ -15,7 +14,7 @@ from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes import corrections
 from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.pieces import END_US
-from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup
+from twinledger.mirror.episodes.readings import Lookup
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql.bindings import slots_of
 from twinledger.mirror.reading.view import View
@@ -25,24 +24,32 @@ _LISTED_MAX: Final = 1_000
 """The newest authors of a public series, or segments of a private one."""
 
 
-def correction_of(view: View, row: Alarm) -> AlarmCorrection | None:
+def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrection | None:
     """Returns the correction of an alarm whose figures the reader may have."""
+    if not row.corrected_height:
+        return None
     before, spans = None, [] if row.start_us is None else [(row.start_us, row.end_us)]
     if row.recorded_start_us is not None:
         spans.append(span := (row.recorded_start_us, row.recorded_end_us))
         figures = row.recorded_held_us or 0, row.recorded_peak
-        before = Spell(*span, *figures, unit=row.unit, confirmed=True)
+        is_sum = row.holds is not None and span[0] + figures[0] < (span[1] or 0)
+        before = Spell(*span, *figures, unit=row.unit, confirmed=True, is_sum=is_sum)
     from_us = min([row.from_us, *(it for it, _ in spans)])
     to_us = max([row.to_us, *(it or END_US for _, it in spans)])
     inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
-    wanted = [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
-    with suppress_codes(*OLD_SAMPLES):  # the alarm is listed even while the lake is down
-        wanted = corrections.periods(view, inputs, from_us, to_us)
-    view = replace(view, height=min(view.height, row.corrected_height))
-    every = [it for each in wanted for it in (*_public(view, each), *_private(view, each))]
-    if not every:
+    wanted = corrections.periods(view, inputs, from_us, to_us)
+
+    def up_to(height: int) -> list[tuple[Origin, str]]:
+        past = replace(view, height=min(view.height, height))
+        kinds = (_public, _private) if is_private else (_public,)
+        return [it for each in wanted for kind in kinds for it in kind(past, each)]
+
+    every = earlier = up_to(view.height)
+    if any(it.height > row.corrected_height for it, _ in every):
+        earlier = up_to(row.corrected_height)
+    if not earlier:
         return None
-    origin, reason = max(every, key=lambda it: it[0].height)
+    origin, reason = max(earlier, key=lambda it: it[0].height)
     others = {name for it, _ in every for name in it.authors} - {*origin.authors}
     return AlarmCorrection(reason, origin, before, tuple(sorted(others)))
 

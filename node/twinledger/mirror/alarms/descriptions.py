@@ -66,11 +66,23 @@ def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
             alarm,
             holds=None if row.holds is None else bool(row.holds),
             episode=_episode(view, row),
-            correction=correction_of(view, row) if row.corrected_height else None,
+            correction=correction_of(view, row, is_private=is_private),
         )
         if row.kind == Kind.FAILURE and row.reason:
             alarm = replace(alarm, explanation=f"The rule {alarm.rule} failed: {row.reason}.")
     return _summed_up(alarm)
+
+
+def is_corrected_away(view: View, row: Alarm | None) -> bool:
+    """Returns whether the reader can see that a correction has left no long episode of an alarm."""
+    if not (row and row.corrected_height and not row.holds and access.reads_figures(view, row)):
+        return False
+    spell, condition = _episode(view, row), condition_of(view, row.rule, row.rule_version)
+    return (
+        not spell
+        or spell.held_us < condition.duration_us
+        or (spell.is_sum and not condition.in_total)
+    )
 
 
 def _summed_up(alarm: RaisedAlarm) -> RaisedAlarm:
@@ -134,4 +146,5 @@ def _episode(view: View, row: Alarm) -> Spell | None:
         since_us = max(view.visibility.time_us - (row.counted_us or 0), 0)
         held_us += since_us - since_us % MINUTE_US
     figures = held_us, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
-    return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
+    is_sum = row.start_us + (row.held_us or 0) < (row.counted_us or 0)
+    return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed), is_sum=is_sum)

@@ -66,8 +66,13 @@ def _group(
     newest, latest = _alarm(view, head, closing_times.seen_us(view, stores, head)), None
     if count > 1:
         rows = (islice(it.entries(own, None, PAGE_MAX), PAGE_MAX) for it in listings[1:])
-        last = max(chain(*rows), key=lambda it: it.key.time_us, default=head)
-        latest = _alarm(view, last, None) if last.key.time_us > newest.time_us else None
+
+        def rank(it: Entry) -> tuple[bool, int]:
+            time_us = it.key.time_us if it.row else newest.time_us
+            return not descriptions.is_corrected_away(view, it.row), time_us
+
+        last = max(chain([head], *rows), key=rank)
+        latest = None if last is head else _alarm(view, last, None)
     return AlarmGroup(count, newest, latest)
 
 

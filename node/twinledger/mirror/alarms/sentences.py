@@ -29,7 +29,7 @@ def peak(spell: Spell) -> str:
 
 
 def _extent(spell: Spell, *, in_total: bool = False) -> str:
-    parts = [length(spell.held_us) + " in total" * in_total] * bool(spell.held_us)
+    parts = [length(spell.held_us) + " in total" * (in_total or spell.is_sum)] * bool(spell.held_us)
     return ", ".join(parts + [f"peak {peak(spell)}"] * (spell.peak is not None))
 
 
@@ -50,11 +50,13 @@ def status(alarm: RaisedAlarm) -> str:
     if alarm.kind in (Kind.RECALL, Kind.UNSENT) or not alarm.rule:
         return ""
     spell, is_unchecked = alarm.episode, alarm.verdict is Verdict.NOT_CHECKED
+    is_split = spell and spell.is_sum and alarm.kind is Kind.EPISODE
     remarks = {
         "returned": alarm.returned,
         "still holds": alarm.holds,
         "over": alarm.holds is False and spell,
-        "unconfirmed": spell and not spell.confirmed,
+        "in several spells": is_split,
+        "unconfirmed": spell and not (spell.confirmed or is_split),
         "with gaps in the data": spell and spell.confirmed and spell.gaps,
         "corrected": alarm.correction,
         "not checked against the readings": is_unchecked and not alarm.explanation,
@@ -71,8 +73,9 @@ def correction(alarm: RaisedAlarm) -> str:
         for each in (it.before, alarm.episode)
     )
     authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
-    others = f", and earlier by {phrases.names(it.earlier_authors)}" if it.earlier_authors else ""
-    return f"Corrected by {authors}, {reason}{others}. Before: {before}. After: {after}."
+    text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
+    others = phrases.names(it.other_authors)
+    return f"{text} Other corrections of that period: {others}." if others else text
 
 
 def summary(alarm: RaisedAlarm) -> str:

@@ -18,6 +18,7 @@ from twinledger.mirror.reading.series.past_values import version_before
 from twinledger.mirror.reading.view import View
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
+_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")
 
 
 class Kind(StrEnum):
@@ -71,13 +72,14 @@ class Alarm(NamedTuple):
         from_us: With `to_us`, the sample time that it is about. No private sample before
             `basis_us` has a part in it.
         holds: Whether its condition still holds; None if that is not known.
-        corrected_height: The last correction that changed it, or 0. Then the `recorded_` figures
+        corrected_height: The correction behind its figures, or 0. Then the `recorded_` figures
             are those without corrections; None if there was no episode.
         reason: The cause of a failure. It names no value.
         closed_version: Its last closing. If it is open all the same, it has returned.
         wake_us: When time alone opens it.
         sequence: It rises, among all alarms, when its state, verdict, `holds`, `confirmed` or
-            `corrected_height` changes. It is 0 while it is pending.
+            `corrected_height` changes, or its start, or its figures once it is over. It is 0 while
+            it is pending.
         opened_sequence: The sequence at which it last became open, or 0.
     """
 
@@ -125,6 +127,11 @@ class Alarm(NamedTuple):
     opened_sequence: int = 0
 
 
+def _news(alarm: Alarm) -> object:
+    """The figures of an episode that goes on change with each reading."""
+    return _NEWS(alarm), alarm.start_us if alarm.holds else _FIGURES(alarm)
+
+
 @dataclass(slots=True)
 class AlarmTable:
     """The alarms of one store, during one of its transactions.
@@ -170,7 +177,7 @@ class AlarmTable:
         earlier, rows = {it.alarm_id: it for it in stored}, []
         for each in alarms:
             alarm, old = self._settled(each), earlier.get(each.alarm_id)
-            if alarm.state != AlarmState.PENDING and (old is None or _NEWS(old) != _NEWS(alarm)):
+            if alarm.state != AlarmState.PENDING and (old is None or _news(old) != _news(alarm)):
                 self.sequence = max(self.sequence + 1, self.now_us)  # it outlasts lost tables
                 alarm = alarm._replace(sequence=self.sequence)
                 if alarm.state == AlarmState.OPEN and not (old and old.state == alarm.state):
@@ -191,7 +198,7 @@ class AlarmTable:
             None,
             None,
         )
-        for closing in self._closings(alarm):
+        for closing in self.closings(alarm):
             version, return_us = (
                 closing[0],
                 None if is_unfounded else self._return_us(alarm, closing),
@@ -201,7 +208,7 @@ class AlarmTable:
                 break
         return alarm._replace(state=state, closed_version=version, wake_us=wake_us)
 
-    def _closings(self, alarm: Alarm) -> list[Any]:
+    def closings(self, alarm: Alarm) -> list[Any]:
         """Returns the first and the last closing that cover an alarm, from its present one on."""
         query = """SELECT version, height, block_time_us, observed_at_us FROM alarm_closings
             WHERE twin_id = ? AND name = ? AND version >= ? AND through_version >= ? AND height <= ?

@@ -2,9 +2,10 @@
 
 from typing import NamedTuple
 
+from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.bulk import all_rows
-from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, nearest
 from twinledger.mirror.episodes.sources import Inputs, Source
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -21,20 +22,23 @@ class Correction(NamedTuple):
     source: Source
 
 
-def periods(
-    view: View, inputs: Inputs, from_us: int, to_us: int, *, with_previous: bool = False
-) -> list[Lookup]:
+def periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup]:
     """Returns, for each series, the times of the samples that bear on an episode.
 
-    Those are the samples in it and at its end. Unless one series alone decides, or `with_previous`,
-    the sample before it counts too, since its value holds.
+    Those are the samples in it and at its end. Unless one series alone decides, the sample before
+    it counts too, since its value holds; but a lake that is down must hold up no alarm.
     """
-    result = [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
-    if inputs.condition.is_simple and not with_previous:
-        return result
-    earlier = nearest(view, [it._replace(from_us=0, to_us=from_us) for it in result], -1)
-    pairs = zip(result, earlier, strict=True)
-    return [it._replace(from_us=own[-1][0] if own else 0) for it, own in pairs]
+    if not inputs.condition.is_simple:
+        with suppress_codes(*OLD_SAMPLES):
+            return with_previous(view, inputs, from_us, to_us)
+    return [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
+
+
+def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup]:
+    """Returns, for each series, a period with its end and with the sample before it."""
+    earlier = nearest(view, [Lookup(it, 0, from_us, False) for it in inputs.series], -1)
+    pairs = zip(inputs.series, earlier, strict=True)
+    return [Lookup(it, own[-1][0] if own else 0, to_us + 1, False) for it, own in pairs]
 
 
 def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:

@@ -6,11 +6,12 @@ later, which can open a closed alarm again but hides none.
 
 from typing import Final
 
+from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable, Kind
 from twinledger.mirror.episodes.pieces import Episode
-from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, nearest
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
@@ -45,7 +46,7 @@ def arisen(
         if it.end_us is None:  # after an outage, gateways need a moment to deliver
             wake_us = table.heard_us + min(duration_us, MINUTE_US)
     else:
-        reached_us = (lookups.total_reached_us(layer) or 0) if is_total else reached_us
+        reached_us = (lookups.total_reached_us(layer) or it.counted_us) if is_total else reached_us
         confirmed_height, due_us = _confirmation(table, track, alarm, it, reached_us)
         is_simple = len(condition.paths) == 1 and not is_total
         height = max(confirmed_height, it.first_height if is_simple else height)
@@ -64,7 +65,9 @@ def _confirmation(
         return it.height if is_whole else it.first_height, moment_us
     if table.is_private and not table.has_closings(alarm.twin_id, alarm.name):
         return it.height if is_whole else view.height, moment_us  # the lake is slow to ask
-    return _by_readings(view, track, it, reached_us) or (it.height, moment_us)
+    with suppress_codes(*OLD_SAMPLES):  # a lake that is down must hold up no alarm
+        return _by_readings(view, track, it, reached_us) or (it.height, moment_us)
+    return view.height, moment_us
 
 
 def _by_readings(view: View, track: Track, it: Episode, reached_us: int) -> tuple[int, int] | None:

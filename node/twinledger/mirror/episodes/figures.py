@@ -1,31 +1,38 @@
 """Gives an alarm the figures of its episodes, with and without corrections."""
 
+from dataclasses import replace
+from functools import partial
+from itertools import islice
 from operator import attrgetter
 from typing import Any, Final
 
 from twinledger.mirror.episodes import corrections, lookups
-from twinledger.mirror.episodes.alarm_rows import Alarm
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
 from twinledger.mirror.episodes.matches import Period
-from twinledger.mirror.episodes.pieces import GAP_US, Episode, among
+from twinledger.mirror.episodes.past import Past
+from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
+from twinledger.mirror.episodes.removals import Removal
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 
 _FIGURES: Final = Episode._fields[:9]
 RETURNING: Final = ("moment_us", "last_height", "peak_height")
 """The columns by which a closed alarm returns."""
+_UNDONE_MAX: Final = 10
+"""The blocks of corrections among which the one that has changed an alarm is sought."""
 _COMPARED: Final = attrgetter("start_us", "end_us", "held_us", "peak")
 
 
 def with_figures(
-    period: Period, alarm: Alarm, span: tuple[int, int], removed: Episode | None = None
+    period: Period, alarm: Alarm, span: tuple[int, int], removal: Removal | None = None
 ) -> Alarm:
     """Returns an alarm with the figures of a span, and those before any correction.
 
-    If a correction has `removed` its episode, that one has the earlier figures.
+    A `removal` has the earlier figures.
     """
-    track, parts = period.track, period.recorded[among(period.recorded, *span)]
-    current = _as_read(track, lookups.summed(period.current[among(period.current, *span)]))
-    before = _as_read(track, removed)
+    track, parts = period.track, within(period.recorded, *span)
+    current = _as_read(track, lookups.summed(within(period.current, *span)))
+    before = _as_read(track, removal.episode if removal else None)
     if before is None or _is_same(current, before):
         before = _as_read(track, lookups.summed(parts))
     both = [it for it in (current, before) if it]
@@ -42,15 +49,71 @@ def with_figures(
         return alarm
     if _is_same(current, before):
         return corrected(alarm, 0, None)
-    view, ends = period.table.view, (min(it.start_us for it in both), max(it.to_us for it in both))
-    height = corrections.last_height(view, track, *ends)
-    # It returns after an earlier closing: for a reading that was corrected since, for a part that
-    # a correction has joined to it, and for a peak that a correction has made.
-    heights = [it.peak_height for it in both]
-    heights += [it.heard_height for it in parts if it.may_last and len(parts) > 1]
-    if current and current.peak_us and (not before or current.score > before.score):
-        heights.append(corrections.last_height(view, track, current.peak_us, current.peak_us))
-    return corrected(alarm._replace(peak_height=max(heights)), height, before if height else None)
+    ends, first = hull([it.span for it in both]), removal.height if removal else 0
+    look = partial(_changed_height, Past(period.table, track), span, ends, first)
+    height = track.cached((span, ends, first, alarm.peak), look)
+    # A reading that let it return has done so for good.
+    alarm = alarm._replace(peak_height=max(it.peak_height for it in both))
+    return corrected(alarm, height, before if height else None)
+
+
+def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], first: int) -> int:
+    """Returns the first correction from a block on that left a span with its present figures.
+
+    So one that is harmless or was taken back is not blamed. In doubt it is a later one.
+    """
+    wanted = corrections.periods(past.view, past.track.inputs, *ends)
+    heights = [it.height for it in corrections.newest(past.view, wanted, 2)]
+    result = max(heights, default=0)
+    if len(heights) > 1:
+        span = (0, END_US) if past.condition.in_total else span
+        present = after = lookups.summed(past.stored(*span))
+        with past.reading():
+            for height, held in islice(past.undo(*ends, after=first - 1), _UNDONE_MAX):
+                before = lookups.summed(within(held, *span))
+                if _is_same(after, present) and not (
+                    past.is_complete and _is_same(before, present)
+                ):
+                    result = height
+                if not past.is_complete:
+                    break
+                after = before
+    return result
+
+
+def worsened(period: Period, alarm: Alarm) -> Alarm:
+    """Lets an alarm return if corrections since its closing have lengthened or worsened it."""
+    view, track = period.table.view, period.track
+    if not track.is_corrected or alarm.start_us is None:
+        return alarm
+    span = (0, END_US) if track.inputs.condition.in_total else (alarm.from_us, alarm.to_us)
+    seen = [
+        (height if seen_us is None else min(height, lookups.height_at(view, seen_us)), version)
+        for version, height, _, seen_us in period.table.closings(alarm)
+    ]
+    if not seen or (alarm.state, alarm.closed_version) == (AlarmState.OPEN, max(seen)[1]):
+        return alarm
+    look = partial(_worsened_height, Past(period.table, track), span, max(seen)[0])
+    return alarm._replace(peak_height=max(alarm.peak_height, track.cached((span, max(seen)), look)))
+
+
+def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int:
+    """Returns the last correction, if those after a block may have worsened a span; or 0."""
+    height = corrections.last_height(past.view, past.track, *span)
+    if height <= seen_height:
+        return 0
+    present = seen = lookups.summed(past.stored(*span))
+    with past.reading():
+        for _, held in past.undo(*span, after=seen_height):
+            seen = lookups.summed(held)
+    if not past.is_complete:  # the recorded episodes are those that were seen, unless corrected
+        if corrections.last_height(replace(past.view, height=seen_height), past.track, *span):
+            return height
+        seen = lookups.summed(past.stored(*span, as_recorded=True))
+    if not (present and seen):
+        return height
+    is_longer = present.held_us > seen.held_us or present.to_us > seen.to_us
+    return height if is_longer or present.score > seen.score else 0
 
 
 def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:

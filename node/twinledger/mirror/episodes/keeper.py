@@ -25,7 +25,7 @@ from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.stores import Head, destroy_private, private_store, read_head
-from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.episodes.tracks import Stale, Track
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.view import View
 
@@ -191,6 +191,7 @@ class Keeper:
         arrived.take_public()
         if roster.needs_lake:
             arrived.take_private(old.lake_version or view.lake.version)
+            roster.note_lake(view)
             step.head = step.head._replace(lake_version=view.lake.version)
             for track in roster if view.lake.version < old.lake_version else ():
                 roster.outdate_all(track, now_us)  # the lake was made anew
@@ -263,21 +264,7 @@ class Keeper:
         if is_first and not self._is_private:
             step.failures = troubles.failures_in(step.view, 0)
         troubles.note_failures(table, step.failures)
-        periods = defaultdict[Track, list[tuple[int, int]]](list, {it: [] for it in self._raised})
-        doubtful = {it.track for it in step.scanned if not it.is_plain}
-        for track, as_recorded, from_us, to_us, pieces, _ in step.scanned:
-            periods[track].append(Layer(store, track, as_recorded).splice(from_us, to_us, pieces))
-        self._raised = set()
-        for track, own in periods.items():
-            judged_version = track.judged_version
-            track.has_events = track in roster and renewals.update(table, track, own)
-            if track.has_events:
-                self._raised.add(track)
-            if track.judged_version != judged_version:
-                roster.changed.add(track)
-            for period in own if track in doubtful else ():
-                troubles.note_stretches(table, track, *period)
-        self._settle(table, step.closed, [it for it in periods if it in roster])
+        self._settle(table, step.closed, self._renew(table, step, roster))
         bulk.upsert(
             store, episode_schema.tracks, [it.row() for it in roster.changed if it in roster]
         )
@@ -287,6 +274,34 @@ class Keeper:
         )
         bulk.delete(store, episode_schema.head, [()])
         bulk.upsert(store, episode_schema.head, [self.head])
+
+    def _renew(self, table: AlarmTable, step: _Step, roster: Roster) -> list[Track]:
+        """Stores a step's pieces, renews their alarms, and returns the tracks of those."""
+        every = defaultdict[Track, list[scans.Scan]](list, {it: [] for it in self._raised})
+        for scan in step.scanned:
+            every[scan.track].append(scan)
+        raised, self._raised, spent_s = self._raised, set(), 0.0
+        for track, own in every.items():
+            periods = [Layer(table.store, track, it.as_recorded).splice(*it[2:5]) for it in own]
+            if track not in roster:
+                continue
+            if track.is_corrected and spent_s > 3 * STEP_S:  # its renewal may have to read samples
+                for it in own:
+                    track.postpone(Stale(it.as_recorded, "", it.from_us, it.to_us))
+                    roster.touch(track)
+                self._raised |= raised & {track}
+                track.has_events = True
+                continue
+            judged_version, began_s = track.judged_version, time.monotonic()
+            track.has_events = renewals.update(table, track, periods)
+            spent_s += (time.monotonic() - began_s) * track.is_corrected
+            if track.has_events:
+                self._raised.add(track)
+            if track.judged_version != judged_version:
+                roster.changed.add(track)
+            for period in () if all(it.is_plain for it in own) else periods:
+                troubles.note_stretches(table, track, *period)
+        return [it for it in every if it in roster]
 
     def _settle(self, table: AlarmTable, closed: set[str], scanned: list[Track]) -> None:
         """Applies debts and new closings, and opens the alarms whose time has come."""

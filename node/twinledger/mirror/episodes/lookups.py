@@ -2,16 +2,20 @@
 # ruff: noqa: S608 - only constants become part of a statement
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
+from twinledger.ledger.errors import suppress_codes
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.conditions import is_sampled
-from twinledger.mirror.episodes.pieces import Episode, State
-from twinledger.mirror.episodes.readings import Lookup, nearest
+from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, nearest
+from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
 
@@ -25,7 +29,8 @@ def summed(episodes: Sequence[Episode]) -> Episode | None:
         start_us=episodes[0].start_us,
         basis_us=episodes[0].basis_us,
         first_height=episodes[0].first_height,
-        **{name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height")},
+        height=max(it.height for it in episodes),
+        **{name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height", "score")},
         **{
             name: sum(getattr(it, name) for it in episodes)
             for name in ("held_us", "gaps", "gap_us")
@@ -90,6 +95,14 @@ def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:
     )
     if condition.reads_now or not is_about_samples:
         return False
+    # A fast clock can date a sample after the end of the rule that has fired on it.
+    if (end_us := track.inputs.end_us) <= block_time_us(view, height) + SAMPLE_LEAD_US_MAX:
+        wanted = [Lookup(it, end_us, END_US, True) for it in track.inputs.series]
+        is_ahead = True
+        with suppress_codes(*OLD_SAMPLES):
+            is_ahead = any(nearest(replace(view, height=height), wanted, 1))
+        if is_ahead:
+            return False
     # Without a model, the order of arrival decides whether the ledger divides an int as a double.
     if "/" in condition.node.to_canonical()[::2] and not any(it.is_double for it in sources):
         return False

@@ -4,13 +4,14 @@ An episode that lasts for the rule's duration is an alarm, and so is one that di
 correction. A firing joins the episode of its time, or what a correction has left of that.
 """
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from twinledger.mirror.episodes import corrections, lookups, removals
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
 from twinledger.mirror.episodes.firings import Firing, of_rows, span_of
-from twinledger.mirror.episodes.pieces import Episode, State, among
+from twinledger.mirror.episodes.past import Past
+from twinledger.mirror.episodes.pieces import END_US, Episode, State, among, hull, within
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
@@ -44,7 +45,7 @@ class Period:
         kind = Kind.TOTAL if self._condition.in_total else Kind.EPISODE
         self.key = track.twin_id, name, track.rule, track.rule_version, kind
         self.layer = Layer(table.store, track)
-        self._search = removals.Search(table, track) if track.is_corrected else None
+        self._past, self._search = Past(table, track), removals.Search()
         self.matches: list[Match]
         self.lone: list[Firing]
         self._anchors: list[Episode]
@@ -56,18 +57,23 @@ class Period:
             spans = [loaded, *((it.start_us, it.to_us) for it in self._anchors)]
             for firing in sorted([*of_rows(table, self.rows), *new]):
                 spans += self._join(firing)
-            span = _hull(spans)
+            span = hull(spans)
         self.from_us = span[0]
 
     @property
     def is_complete(self) -> bool:
         """Whether it has each episode that a correction has removed."""
-        return self._search is None or self._search.is_complete
+        return self._search.is_complete and self._past.is_complete
 
     def near(self, from_us: int, to_us: int, time_us: int) -> list[Match]:
         """Returns the matches in a period that can account for an alarm at a time."""
         every = self.matches[among(self._anchors, from_us, to_us)]
         return [it for it in every if self._is_due(it, time_us)]
+
+    def survivors(self, from_us: int, to_us: int) -> list[Match]:
+        """Returns what corrections have left of an alarm of which a period was a part."""
+        whole = within(self._search.shortened, from_us, to_us)
+        return [it for each in whole for it in self.near(*each.span, 0)]
 
     def stored(self, from_us: int, to_us: int) -> list[Alarm]:
         """Returns the stored alarms of any period."""
@@ -79,7 +85,10 @@ class Period:
     def is_news(self, match: Match, free_us: int) -> bool:
         """Returns whether an episode without a firing is under the rule, past any dead time."""
         track, condition, it = self.track, self._condition, match.anchor
-        if it.to_us <= free_us or 0 < track.until_height <= it.heard_height:
+        heard = min(each.heard_height for each in (it, *within(self.recorded, *it.span)))
+        if it.to_us <= free_us or 0 < track.until_height <= heard:
+            return False
+        if match.removal and match.removal.height < track.since_height:
             return False
         if (it.height >= track.since_height and not condition.silent) or (
             condition.in_total and it.lasted
@@ -91,22 +100,19 @@ class Period:
         )
         if second and second.is_timed and it.to_us >= since_us + condition.duration_us:
             return True
-        return not condition.silent and self._corrected_height(match) >= track.since_height
+        return not condition.silent and self.made_height(match) >= track.since_height
 
     def made_height(self, match: Match) -> int:
         """Returns the last correction that an alarm may owe its episode to, or 0."""
         it = match.anchor
-        own = self.recorded[among(self.recorded, it.start_us, it.to_us)]
         # As recorded, the same stretch must be long enough.
-        spans_us = (min(it.to_us, each.to_us) - max(it.start_us, each.start_us) for each in own)
-        is_long = any(each >= self._condition.duration_us for each in spans_us)
-        return (
-            0 if is_long and any(each.may_last for each in own) else self._corrected_height(match)
-        )
-
-    def _corrected_height(self, match: Match) -> int:
-        """Returns the last correction of an episode, up to the one that removed it."""
-        view, it = self.table.view, match.anchor
+        for each in (each for each in within(self.recorded, *it.span) if each.may_last):
+            if (
+                min(it.to_us, each.to_us) - max(it.start_us, each.start_us)
+                >= self._condition.duration_us
+            ):
+                return 0
+        view = self.table.view
         view = replace(view, height=match.removal.height - 1) if match.removal else view
         return corrections.last_height(view, self.track, it.start_us, it.to_us)
 
@@ -119,7 +125,7 @@ class Period:
             self.rows = self.stored(*period)
             both = [lookups.total(it) if is_total else it.episodes(*period) for it in layers]
             spans = [(it.start_us, it.to_us) for each in both for it in each]
-            from_us, to_us = _hull([period, *spans, *((it.from_us, it.to_us) for it in self.rows)])
+            from_us, to_us = hull([period, *spans, *((it.from_us, it.to_us) for it in self.rows)])
         self.current, self.recorded = self._held(both[0]), self._held(both[-1])
         return from_us, to_us
 
@@ -129,30 +135,50 @@ class Period:
 
     def _matches(self, from_us: int, to_us: int) -> list[Match]:
         current = [it for it in self.current if it.may_last]
-        if self._condition.silent:  # buffered readings may put it wholly before the rule
-            current = [it for it in current if self.is_news(Match(it), 0)]
-        matches, layers = [], (self.current, self.recorded)
-        for removal in self._search.find(from_us, to_us, *layers)[::-1] if self._search else ():
+        if self._condition.silent:
+            current = [*filter(self._is_under_the_rule, current)]
+        if self.track.is_corrected:
+            self._search = self._removals((from_us, to_us))
+        matches = []
+        for removal in reversed(self._search.removals):
             it = removal.episode
-            if current and (
-                self._condition.in_total or current[-1].overlaps(it.start_us, it.to_us)
-            ):
-                current.pop()  # what is left of it goes on
-                it = it._replace(end_us=None)
-            matches.append(Match(it, removal))
-        matches += map(Match, current)
-        return sorted(matches, key=lambda it: it.anchor.start_us)
+            rest = self.current if self._condition.in_total else within(current, *it.span)
+            current = [each for each in current if each not in rest]  # what is left of it
+            start_us, end_us = hull([it.span, *(each.span for each in rest)])
+            anchor = it._replace(start_us=start_us, end_us=None if end_us == END_US else end_us)
+            matches.append(Match(anchor, removal))
+        return sorted([*matches, *map(Match, current)], key=lambda it: it.anchor.start_us)
+
+    def _is_under_the_rule(self, silence: Episode) -> bool:
+        """Buffered readings may put a silence wholly before the rule, but not before a pause."""
+        earlier = (it for it in self.rows if it.height < self.track.since_height)
+        return self.is_news(Match(silence), 0) or any(
+            it.verdict != Verdict.UNFOUNDED and silence.overlaps(it.from_us, it.to_us)
+            for it in earlier
+        )
+
+    def _removals(self, span: tuple[int, int]) -> removals.Search:
+        track, layers = self.track, (self.current, self.recorded)
+        key = span, *(sum(it.lasted for it in each) for each in layers)
+        search = track.cached(key, partial(removals.find, self._past, span, *layers))
+        track.awaited_us = max(track.awaited_us, search.until_us)
+        return search
 
     def _join(self, firing: Firing) -> list[tuple[int, int]]:
         """Gives a firing to its match. Returns the periods that may have a better one."""
         span = span_of(self.track, firing)
         match = self._match_of(firing, self.near(*span, firing.time_us))
         spans = [] if match and firing.time_us <= match.anchor.to_us else [span]
-        if match is None and self._search:
-            cause = span[0], firing.time_us + 1, firing.height
-            for it in self._search.behind(*cause, self.recorded):
-                spans.append((it.start_us, it.to_us))
-                match = next(iter(self.near(it.start_us, it.to_us, firing.time_us)), match)
+        if match is None and self.track.is_corrected:
+            every = removals.behind(self._past, span, firing.height)
+            causes = (it.span for it in every if it.start_us <= firing.time_us or self._leads(it))
+            cause, is_sure = self.track.cached(
+                firing.version, lambda: (next(causes, None), self._past.is_complete)
+            )
+            self._past.is_complete &= is_sure
+            if cause:
+                spans.append(cause)
+                match = next(iter(self.near(*cause, firing.time_us)), None)
         (match.firings if match else self.lone).append(firing)
         return spans
 
@@ -180,7 +206,3 @@ class Period:
     def _leads(self, it: Episode) -> bool:
         """Returns whether a fast clock has dated an episode's start."""
         return block_time_us(self.table.view, it.first_height) < it.start_us
-
-
-def _hull(periods: Sequence[tuple[int, int]]) -> tuple[int, int]:
-    return min(periods)[0], max(it[1] for it in periods)

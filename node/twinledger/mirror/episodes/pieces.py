@@ -161,6 +161,11 @@ class Episode(NamedTuple):
         return END_US if self.end_us is None else self.end_us
 
     @property
+    def span(self) -> tuple[int, int]:
+        """Its start and `to_us`."""
+        return self.start_us, self.to_us
+
+    @property
     def may_last(self) -> bool:
         """Whether it reaches the rule's duration, or will if its last value holds."""
         return self.lasted or self.end_us is None
@@ -179,6 +184,16 @@ def among(episodes: Sequence[Episode], from_us: int, to_us: int) -> slice:
     """Returns the positions of those that have a part of a period, given episodes in order."""
     first = bisect_right(episodes, from_us, key=attrgetter("to_us"))
     return slice(first, bisect_left(episodes, to_us, key=attrgetter("start_us")))
+
+
+def within(episodes: list[Episode], from_us: int, to_us: int) -> list[Episode]:
+    """Returns the episodes at those positions."""
+    return episodes[among(episodes, from_us, to_us)]
+
+
+def hull(periods: Sequence[tuple[int, int]]) -> tuple[int, int]:
+    """Returns the shortest period that has some others."""
+    return min(periods)[0], max(it[1] for it in periods)
 
 
 def joined(pieces: Iterable[Piece]) -> list[Piece]:

@@ -1,41 +1,21 @@
 """Finds the episodes that were alarms until a correction removed them.
 
 Such an episode is long enough if that correction and all later ones are left out, and enough of it
-was known before that correction's block. So it follows from the blocks, whenever a mirror reads
-them, and late readings refute it as they do any other.
-
-The episodes without any correction are stored. Those between two corrections are scanned here.
+was known before that correction's block, where it ends at the latest. So it follows from the
+blocks, whenever a mirror reads them, and late readings refute it as they do any other.
 """
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import replace
-from functools import cache
-from itertools import groupby
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.mirror.episodes import corrections, lookups, readings
-from twinledger.mirror.episodes.alarm_rows import AlarmTable
+from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.corrections import Correction
-from twinledger.mirror.episodes.pieces import END_US, Episode, State, among, episodes_of
-from twinledger.mirror.episodes.readings import Lookup, Request, nearest
-from twinledger.mirror.episodes.scanner import Reading, Scanner
-from twinledger.mirror.episodes.scans import WORK_MAX
+from twinledger.mirror.episodes.past import Past
+from twinledger.mirror.episodes.pieces import END_US, Episode, within
 from twinledger.mirror.episodes.sources import block_time_us
-from twinledger.mirror.episodes.splices import Layer
-from twinledger.mirror.episodes.tracks import Track
-from twinledger.mirror.reading.view import View
-
-CORRECTIONS_MAX = 500
-SCANS_MAX = 50
-READINGS_MAX = 20_000
-"""The three limits of one search."""
-_NEAREST: Final = 20
-_WIDENING: Final = 8
-_START: Final = attrgetter("start_us")
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 
 class Removal(NamedTuple):
@@ -45,208 +25,125 @@ class Removal(NamedTuple):
     height: int
 
 
+@dataclass(slots=True)
 class Search:
-    """The search in one corrected track, for one renewal of its alarms.
+    """The result for one period.
 
     Attributes:
-        is_complete: False once it has met a limit, or a lake that is down. Then each recorded
-            episode that is long enough counts, and its caller must keep the alarms that it has.
+        removals: In order of time. They overlap no other alarm.
+        shortened: The recorded episodes that are still alarms in a part. That one stands for the
+            parts which a correction of several hours leaves on its way.
+        is_complete: If not, the alarms that are stored must stay.
     """
 
-    def __init__(self, table: AlarmTable, track: Track) -> None:
-        self.is_complete = True
-        self._table, self._track, self._view = table, track, track.in_term(table.view)
-        self._condition = track.inputs.condition
-        self._scans, self._readings = SCANS_MAX, READINGS_MAX
-        self._before, self._latest = cache(self._scan_before), cache(self._load_latest)
+    removals: list[Removal] = field(default_factory=list)
+    shortened: list[Episode] = field(default_factory=list)
+    is_complete: bool = True
 
-    def find(
-        self, from_us: int, to_us: int, current: list[Episode], recorded: list[Episode]
-    ) -> list[Removal]:
-        """Returns those that no alarm overlaps now, given a period's episodes in both layers."""
-        taken, result = [it for it in current if it.lasted], list[Removal]()
-        if (taken and self._condition.in_total) or _covers(taken, from_us, to_us):
-            return []
-        gone = [it for it in recorded if it.may_last and not _meets(taken, it)]
-        with self._reading():
-            if self._condition.in_total:
-                result = self._total(gone)
-            else:
-                result = self._episodes(from_us, to_us, taken, gone)
-        if not self.is_complete:
-            taken = sorted((it.episode for it in result), key=_START)
-            rest = (it for it in gone if it.lasted and not _meets(taken, it))
-            result += [Removal(it, self._view.height + 1) for it in rest]
-        return sorted(result, key=lambda it: it.episode.start_us)
+    @property
+    def until_us(self) -> int:
+        """The time up to which further readings can change it."""
+        return max((it.counted_us for it, _ in self.removals), default=0)
 
-    def behind(
-        self, from_us: int, to_us: int, height: int, recorded: list[Episode]
-    ) -> list[Episode]:
-        """Returns the episodes that bore out a firing, given its period and its block."""
-        with self._reading():
-            every = self._corrections(from_us, to_us)
-            for each in (it for it in every if it.height >= height):
-                is_only = len(every) == 1 and any(
-                    it.may_last for it in recorded[among(recorded, from_us, to_us)]
-                )
-                held = recorded if is_only else self._before(each)
-                if result := [it for it in held[among(held, from_us, to_us)] if it.may_last]:
-                    return result
-        return []
 
-    @contextmanager
-    def _reading(self) -> Iterator[None]:
-        try:
-            yield
-        except LedgerError as error:
-            if error.code not in readings.OLD_SAMPLES:
-                raise
-            self.is_complete, self._scans = False, 0
-
-    def _episodes(
-        self, from_us: int, to_us: int, taken: list[Episode], gone: list[Episode]
-    ) -> list[Removal]:
-        duration_us, result = self._condition.duration_us, []
-        every = self._corrections(max(from_us - duration_us, 0), to_us + duration_us)
-        for it in gone:
-            height = min((each.height for each in every if _bears(each, it)), default=0)
-            if height and self._was_alarm(it, height):
-                result.append(Removal(it, height))
-        taken = sorted([*taken, *(it.episode for it in result)], key=_START)
-        for each in every:
-            is_within = each.from_us <= to_us and from_us < each.to_us
-            if not is_within or _covers(taken, each.from_us, each.to_us - 1):
-                continue
-            # What it leaves of an alarm is too short, so only corrections nearby can have made one.
-            near = each.from_us - duration_us, each.to_us + duration_us
-            earlier = (it for it in every if it.height < each.height)
-            if not any(it.from_us < near[1] and near[0] < it.to_us for it in earlier):
-                continue
-            for it in self._before(each):
-                if it.may_last and not _meets(taken, it) and self._was_alarm(it, each.height):
-                    whole = [one for one in gone if _covers([one], it.start_us, it.to_us)]
-                    episode = whole[0] if whole and not _meets(taken, whole[0]) else it
-                    self._track.awaits_reading |= it.end_us is None
-                    result.append(Removal(episode, each.height))
-                    taken = sorted([*taken, episode], key=_START)
+def find(
+    past: Past, span: tuple[int, int], current: list[Episode], recorded: list[Episode]
+) -> Search:
+    """Searches a period, given its episodes. In doubt, each long recorded one counts."""
+    taken, result, is_total = [it for it in current if it.lasted], Search(), past.condition.in_total
+    if (taken and is_total) or _covers(taken, *span):
         return result
-
-    def _total(self, gone: list[Episode]) -> list[Removal]:
-        """Readings from after a correction's block do not change the result, so it is cached."""
-        track, is_recorded = self._track, bool(gone and gone[0].lasted)
-        if track.removed_height == 0:
-            return []
-        if track.removed_height and is_recorded:
-            return [Removal(gone[0], track.removed_height)]
-        removal, scanner = next(self._totals(), None), track.scanners.get(False)
-        if self.is_complete and scanner and not track.backlog:
-            height = removal.height if removal else 0
-            if not height or scanner.time_us >= block_time_us(self._view, height):
-                track.removed_height = height
-        if removal is None:
-            return []
-        track.awaits_reading |= removal.episode.end_us is None
-        return [removal._replace(episode=gone[0]) if is_recorded else removal]
-
-    def _totals(self) -> Iterator[Removal]:
-        """Undoes the corrections block by block, and yields each total that was an alarm."""
-        stretches = Layer(self._table.store, self._track).episodes(0, END_US)
-        held = [it for it in stretches if it.state == State.HELD]
-        for height, of_block in groupby(self._corrections(0, END_US), attrgetter("height")):
-            for each in of_block:
-                held = self._undone(held, each)
-                if not self.is_complete:
-                    return
-            known_us = sum(max(self._known_us(it, height), 0) for it in held)
-            if known_us >= self._condition.duration_us and (total := lookups.summed(held)):
-                lasted = total.held_us >= self._condition.duration_us
-                yield Removal(total._replace(lasted=lasted), height)
-
-    def _undone(self, held: list[Episode], correction: Correction) -> list[Episode]:
-        near = held[among(held, correction.from_us - 1, correction.to_us)]
-        from_us = min([correction.from_us, *(it.start_us for it in near)])
-        to_us = max([correction.to_us, *(it.to_us for it in near)])
-        new = self._before(correction._replace(from_us=from_us, to_us=to_us))
-        rest = (it for it in held if it not in near and not _meets(new, it))
-        return sorted([*rest, *new], key=_START)
-
-    def _corrections(self, from_us: int, to_us: int) -> list[Correction]:
-        """Returns those that bear on a period, each up to its series' next value, newest first."""
-        view = self._view
-        wanted = corrections.periods(view, self._track.inputs, from_us, to_us, with_previous=True)
-        every = corrections.newest(view, wanted, CORRECTIONS_MAX + 1)
-        if len(every) > CORRECTIONS_MAX:
-            self.is_complete = False
-            return []
-        later = nearest(
-            view, [Lookup(it.source, it.to_us, END_US, False) for it in every], _NEAREST
-        )
-        ends = (next((it[0] + 1 for it in own if it[2] is not None), END_US) for own in later)
-        return [it._replace(to_us=end_us) for it, end_us in zip(every, ends, strict=True)]
-
-    def _scan_before(self, correction: Correction) -> list[Episode]:
-        """Returns the whole episodes on which a correction bears, without it and later ones."""
-        margin_us = self._condition.duration_us * (not self._condition.in_total) + MINUTE_US
-        while True:
-            from_us, to_us = max(correction.from_us - margin_us, 0), correction.to_us + margin_us
-            to_us = to_us if to_us < self._table.now_us else END_US
-            every = self._scan(self._view, from_us, to_us, correction.height)
-            near = [it for it in every if _bears(correction, it) and it.state != State.UNKNOWN]
-            if not any(0 < it.start_us <= from_us or it.end_us == to_us for it in near):
-                return [it for it in near if it.state == State.HELD]
-            margin_us *= _WIDENING
-
-    def _scan(self, view: View, from_us: int, to_us: int, height: int) -> list[Episode]:
-        """Returns the stretches of a period without the corrections from a block on."""
-        inputs, self._scans = self._track.inputs, self._scans - 1
-        if self._scans >= 0 and self._readings > 0:
-            request = Request(inputs, from_us, to_us, corrected_by=height - 1)
-            ((own, end_us),) = readings.load(view, [request], self._readings // len(inputs.sources))
-            self._readings -= len(own)
-            scanner = Scanner(self._condition, (it.column for it in inputs.sources if it.bound))
-            pieces, end_us = scanner.scan(own, from_us, end_us, self._table.now_us, WORK_MAX)
-            if end_us == to_us:
-                every = episodes_of(self._condition, pieces)
-                return [lookups.with_heights(view, self._track, it) for it in every]
-        self.is_complete, self._scans = False, 0
-        return []
-
-    def _was_alarm(self, it: Episode, height: int) -> bool:
-        return self._known_us(it, height) >= self._condition.duration_us
-
-    def _known_us(self, it: Episode, height: int) -> int:
-        """Returns how long an episode was known to be before a block; -1 if it was unknown."""
-        view, inputs = replace(self._view, height=height - 1), self._track.inputs
-        now_us, first = block_time_us(view, height), (it.start_us, it.first_height)
-        latest = [(each[0], each[3]) for each in self._latest(height) if each[0] >= it.start_us]
-        if self._condition.silent:
-            first = it.start_us, 0
-        elif it.first_height >= height:
-            wanted = [Lookup(each, it.start_us, it.to_us, False) for each in inputs.sources]
-            every = (each for own in nearest(view, wanted if latest else [], 1) for each in own)
-            first = min(((each[0], each[3]) for each in every), default=(END_US, 0))
-        if first[0] == END_US:
-            return -1
-        # A value holds for as long as the ledger has known it.
-        until_us = max(
-            time_us + now_us - block_time_us(view, heard) if heard else now_us
-            for time_us, heard in (first, *latest)
-        )
-        return min(until_us, it.to_us) - first[0]
-
-    def _load_latest(self, height: int) -> list[Reading]:
-        wanted = [Lookup(it, 0, END_US, False) for it in self._track.inputs.sources]
-        every = nearest(replace(self._view, height=height - 1), wanted, -_NEAREST)
-        return [it for own in every for it in own]
+    with past.reading():
+        result = _total(past) if is_total else _episodes(past, span, taken, recorded)
+    if not (past.has_corrections if is_total else past.is_complete):
+        rest = (Removal(it, past.view.height + 1) for it in recorded if it.lasted)
+        result.removals = _apart(taken, [*result.removals, *rest])
+    result.is_complete = past.is_complete
+    return result
 
 
-def _bears(correction: Correction, it: Episode) -> bool:
-    return it.overlaps(correction.from_us - 1, correction.to_us)
+def behind(past: Past, span: tuple[int, int], height: int) -> Iterator[Episode]:
+    """Yields the episodes in a firing's period, before each correction since its block."""
+    with past.reading():
+        for _, held in past.undo(*span, after=height - 1):
+            yield from (it for it in held if it.may_last)
 
 
-def _meets(episodes: Sequence[Episode], it: Episode) -> bool:
-    return bool(episodes[among(episodes, it.start_us, it.to_us)])
+def _total(past: Past) -> Search:
+    duration_us = past.condition.duration_us
+    for height, held in past.undo(0, END_US):
+        latest_us = block_time_us(past.view, height) + SAMPLE_LEAD_US_MAX
+        if sum(max(min(it.to_us, latest_us) - it.start_us, 0) for it in held) < duration_us:
+            continue
+        if sum(max(past.known_us(it, height), 0) for it in held) >= duration_us:
+            *rest, last = within(held, 0, past.horizon_us(height))
+            total = lookups.summed([*rest, _ended(past, last, height, height)]) or last
+            return Search([Removal(total._replace(lasted=True), height)])
+    return Search()
 
 
-def _covers(episodes: Sequence[Episode], from_us: int, to_us: int) -> bool:
-    return any(to_us <= it.to_us for it in episodes[among(episodes, from_us, from_us + 1)])
+def _episodes(
+    past: Past, span: tuple[int, int], taken: list[Episode], recorded: list[Episode]
+) -> Search:
+    duration_us, first = past.condition.duration_us, list[Removal]()
+    every = past.corrections(max(span[0] - duration_us, 0), span[1] + duration_us)
+    for it in (it for it in recorded if it.may_last and not _covers(taken, *it.span)):
+        own = (each.height for each in every if it.overlaps(each.from_us - 1, each.to_us))
+        if (height := min(own, default=0)) and past.known_us(it, height) >= duration_us:
+            first.append(Removal(_ended(past, it, height), height))
+    in_term = [it for it in first if it.height >= past.track.since_height]
+    whole, longer, between = [it for it, _ in in_term], [], []
+    for each in _repeated(every, span, duration_us):
+        if any(_covers(it, each.from_us, each.to_us - 1) for it in (taken, whole)):
+            continue
+        if not past.is_complete:
+            break
+        for it in past.before(*each[:3], past.horizon_us(each.height)):
+            if _covers(whole, *it.span) or past.known_us(it, each.height) < duration_us:
+                continue
+            between.append(Removal(it, each.height))
+            if _covers(recorded, *it.span):
+                original = _ended(past, within(recorded, *it.span)[0], each.height)
+                longer.append(Removal(original, each.height))
+    between.sort(key=lambda it: -it.episode.held_us)
+    shortened = [it for it in whole if within(taken, *it.span)]
+    return Search(_apart(taken, [*longer, *in_term, *between, *first]), shortened)
+
+
+def _repeated(
+    every: list[Correction], span: tuple[int, int], duration_us: int
+) -> Iterator[Correction]:
+    """Yields the corrections of a period that may have removed an alarm which others had shaped.
+
+    What a correction leaves of that alarm is too short, so those others lie within the duration.
+    """
+    for each in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
+        from_us, to_us = each.from_us - duration_us, each.to_us + duration_us
+        if any(
+            it.height < each.height and it.from_us < to_us and from_us < it.to_us for it in every
+        ):
+            yield each
+
+
+def _ended(past: Past, it: Episode, height: int, uncorrected_from: int = 1) -> Episode:
+    """Returns the part of an episode up to a block."""
+    end_us = past.horizon_us(height)
+    if it.to_us <= end_us:
+        return it
+    cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
+    scanned = past.before(uncorrected_from, it.start_us + 1, end_us, end_us)
+    return scanned[-1] if scanned else cut
+
+
+def _apart(taken: list[Episode], candidates: Iterable[Removal]) -> list[Removal]:
+    """Returns those that overlap no alarm and no earlier candidate."""
+    result = []
+    for each in candidates:
+        if not within(taken, *each.episode.span):
+            result.append(each)
+            taken = sorted([*taken, each.episode], key=attrgetter("start_us"))
+    return sorted(result, key=lambda it: it.episode.start_us)
+
+
+def _covers(episodes: list[Episode], from_us: int, to_us: int) -> bool:
+    return any(to_us <= it.to_us for it in within(episodes, from_us, from_us + 1))

@@ -6,6 +6,7 @@ certain: otherwise it stays open, as not checked.
 
 from collections import defaultdict
 from collections.abc import Iterable
+from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
@@ -13,7 +14,7 @@ from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import corrections, dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
 from twinledger.mirror.episodes.dead_times import DeadTimes
-from twinledger.mirror.episodes.figures import RETURNING, corrected, with_figures
+from twinledger.mirror.episodes.figures import RETURNING, corrected, with_figures, worsened
 from twinledger.mirror.episodes.firings import Firing, fired, new_events, span_of
 from twinledger.mirror.episodes.matches import Match, Period
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
@@ -48,7 +49,7 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
     for name in condition.names:
         spans = [(span_of(track, it), it) for it in own[name]]
         # An episode may take a firing from the one before it, and hold back the next.
-        earlier_us, later_us = condition.duration_us, condition.rule.dead_time_us
+        earlier_us, later_us = condition.duration_us + 1, condition.rule.dead_time_us
         wanted = [(max(start - earlier_us, 0), end + later_us) for start, end in periods]
         wanted += [span for span, _ in spans]
         for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
@@ -77,7 +78,8 @@ def _renew(period: Period) -> None:
         result.append((_without_episode(period, row, firing), [firing]))
     for row in rest.values():
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
-        if near := period.near(row.from_us, row.to_us, time_us):
+        near = period.near(row.from_us, row.to_us, time_us)
+        if near := near or period.survivors(row.from_us, row.to_us):
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(period, row, None), []))
@@ -132,15 +134,13 @@ def _alarm(period: Period, match: Match, free_us: int) -> Alarm | None:
     verdict = Verdict.AGREED if firings else Verdict.MISSED
     alarm = alarm._replace(verdict=verdict, firings=0)
     seen = {it: getattr(alarm, it) for it in RETURNING} if is_part else {}
-    removed = match.removal.episode if match.removal else None
-    alarm = with_figures(period, alarm, (anchor.start_us, anchor.to_us), removed)
+    alarm = with_figures(period, alarm, anchor.span, match.removal)
     alarm = alarm._replace(**seen) if seen else alarm
-    if firings:
-        alarm = fired(alarm, firings)
-        if any(it.state == AlarmState.OPEN for it in known[1:]):  # a closed part hides no other
-            return alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
-        return alarm
-    return _dated(period, match, alarm, free_us)
+    alarm = fired(alarm, firings) if firings else _dated(period, match, alarm, free_us)
+    if firings and any(it.state == AlarmState.OPEN for it in known[1:]):
+        # A closed part hides no other.
+        alarm = alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
+    return alarm if is_part else worsened(period, alarm)
 
 
 def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
@@ -155,7 +155,9 @@ def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
         made_height = period.made_height(match)
         alarm = dating.arisen(period.table, period.layer, alarm, anchor, free_us, made_height)
     if alarm.kind == Kind.TOTAL:
-        return alarm._replace(time_us=lookups.total_reached_us(period.layer) or alarm.time_us)
+        layer = replace(period.layer, as_recorded=bool(match.removal))
+        time_us = lookups.total_reached_us(layer) or alarm.time_us or anchor.counted_us
+        return alarm._replace(time_us=time_us)
     free_us = free_us if free_us < anchor.to_us else 0  # a late episode began that dead time
     return alarm._replace(
         time_us=max(anchor.start_us + period.track.inputs.condition.duration_us, free_us)

@@ -61,6 +61,7 @@ class Roster:
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], None]] = []
         self._acceptances, self._day = terms.Acceptances(), 0
+        self._has_seen_lake = False
 
     def __iter__(self) -> Iterator[Track]:
         return (it for own in self.tracks.values() for it in own.values())
@@ -106,6 +107,15 @@ class Roster:
             track.is_corrected = True
             track.postpone(*(it._replace(as_recorded=True) for it in track.backlog))
             self.writes.append(partial(revisions.copy_layer, track))
+
+    def note_lake(self, view: View) -> None:
+        """Looks once for the corrections that the lake did not have yet when a track began."""
+        for track in () if self._has_seen_lake else self:
+            if not track.is_corrected and _is_corrected(view, track.inputs):
+                track.is_sealed = False
+                self.note_correction(track)
+                self.outdate_all(track, view.visibility.time_us)
+        self._has_seen_lake = True
 
     def note_twin(self, twin_id: str) -> None:
         """Has a twin checked, and those that read it."""

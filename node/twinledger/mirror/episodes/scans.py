@@ -51,8 +51,9 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
     ):
         put_off(roster, track, new)
         return []
-    result, is_awaited = [], track.awaits_reading and bool(new)
-    track.awaits_reading &= not new
+    result, is_awaited = [], bool(new) and new[0][0] < track.awaited_us
+    if is_awaited:
+        track.cache.clear()
     for as_recorded, scanner in [*track.scanners.items()]:
         from_us, state = min(new[0][0] if new else END_US, scanner.wake_us), scanner.outcome[0]
         if not new and from_us > now_us:

@@ -1,9 +1,10 @@
 """A track: one `when` and one twin, with the periods that are still to be scanned."""
 
 import json
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.episodes.conditions import Condition
@@ -15,6 +16,8 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.records import version_name
 
 _BACKLOG_MAX: Final = 64
+_CACHED_MAX: Final = 64
+_Result = TypeVar("_Result")
 
 
 class Stale(NamedTuple):
@@ -47,8 +50,8 @@ class Track:
         is_sealed: Whether that block is taken in, so that its backlog can only shrink.
         is_resumed: Whether its version has a later term, whose alarms it must leave alone.
         has_events: Whether events may wait to be judged.
-        removed_height: The correction that removed the alarm of its total, or 0; None if unknown.
-        awaits_reading: Whether the next reading may end an episode that neither layer has.
+        cache: Results about its corrections that readings in order do not change.
+        awaited_us: Until which time a reading may change an episode that neither layer has.
     """
 
     twin_id: str
@@ -72,8 +75,8 @@ class Track:
     is_sealed: bool = False
     is_resumed: bool = False
     has_events: bool = True
-    removed_height: int | None = None
-    awaits_reading: bool = False
+    cache: dict[object, Any] = field(default_factory=dict)
+    awaited_us: int = 0
 
     @classmethod
     def of_row(cls, row: Values) -> Self:
@@ -104,6 +107,15 @@ class Track:
     def in_term(self, view: View) -> View:
         """Returns a view without the blocks of later terms."""
         return replace(view, height=min(self.last_height or view.height, view.height))
+
+    def cached(self, key: object, compute: Callable[[], _Result]) -> _Result:
+        """Returns ``compute()``, which runs again only after a late or corrected reading."""
+        if len(self.cache) >= _CACHED_MAX or self.backlog:
+            self.cache.clear()
+        if key not in self.cache:
+            self.cache[key] = compute()
+        result: _Result = self.cache[key]
+        return result
 
     def leaves_alone(self, alarm: Any) -> bool:
         """Returns whether an alarm of its version belongs to a later term."""
@@ -138,7 +150,8 @@ class Track:
                 result[-1] = result[-1]._replace(to_us=max(result[-1].to_us, it.to_us))
             else:
                 result.append(it)
-        self.backlog, self.removed_height = result, None
+        self.backlog = result
+        self.cache.clear()
         for it in periods:
             scanner = self.scanners.get(it.as_recorded)
             if scanner and (it.column or it.to_us > scanner.time_us):

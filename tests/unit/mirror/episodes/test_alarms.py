@@ -205,3 +205,11 @@ def test_an_episode_that_the_clock_begins_between_two_readings_is_an_alarm(box, 
         step()
     box.settle(1)
     assert [it.start_us for it in box.alarms() if not it.firings] == [at(30)] * is_under_the_rule
+
+
+def test_a_late_reading_that_shortens_an_alarm_is_news_for_webhooks(public):
+    public.adopt()
+    public.send([(0, 12.0), (15, 12.0), (200, 4.0)])
+    (alarm,) = public.alarms()
+    public.send([(20, 4.0)])
+    assert public.alarms()[0].sequence > alarm.sequence

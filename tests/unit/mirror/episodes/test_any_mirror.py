@@ -66,24 +66,29 @@ def stumble(box, chance, steps):
         box.restart()
 
 
-def reference(story, minutes, tick=math.inf):
+def reference(story, minutes, tick=math.inf, until=None):
     """Start, end and peak of the long stretches above 8, with the corrections before a tick."""
     samples = dict(each for it in story.steps if it[1] == "send" for each in it[3])
     samples |= {it[3]: it[5] for it in story.steps if it[1] == "change" and it[0] < tick}
     result = []
     for minute, value in sorted(it for it in samples.items() if it[1] not in (None, WITHDRAWN)):
+        if until and minute > until:
+            break
         if result and result[-1][1] is None:
             result[-1][1:] = None if value > 8 else minute, max(result[-1][2], value)
         elif value > 8:
             result.append([minute, None, value])
-    return [tuple(it) for it in result if (it[1] or math.inf) - it[0] >= minutes]
+    result = [(start, end or until, peak) for start, end, peak in result]
+    return [it for it in result if (it[1] or math.inf) - it[0] >= minutes]
 
 
 def is_borne_out(story, minutes, alarm):
-    ticks = (it[0] for it in story.steps if it[1] == "change")
-    return alarm.figures in reference(story, minutes) or any(
-        alarm.before in reference(story, minutes, it) for it in ticks
+    """An alarm that a correction has removed ends at the latest with that correction."""
+    ticks = [it[0] for it in story.steps if it[1] == "change"]
+    earlier = (
+        it for tick in ticks for until in ticks for it in reference(story, minutes, tick, until)
     )
+    return alarm.figures in reference(story, minutes) or alarm.before in earlier
 
 
 @pytest.mark.parametrize("minutes", [10, *only_full([0])])

@@ -3,11 +3,12 @@
 import pytest
 
 from tests.support.execution.chain import MAKER
-from tests.support.mirror.alarm_stories import Story, listed, play
+from tests.support.execution.ruling import MODEL
+from tests.support.mirror.alarm_stories import FIRST, Story, listed, play
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.mirror.alarms import queries, sentences
-from twinledger.mirror.episodes import removals
+from twinledger.mirror.episodes import keeper, past
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
 
@@ -55,7 +56,7 @@ def test_an_alarm_between_two_corrections_is_open_despite_an_earlier_closing(box
 
 def test_a_reading_in_order_ends_an_episode_between_two_corrections(box):
     steps = send(1, {1: 4.0}), change(20, 1, 4.0, 12.0), change(21, 1, 12.0, 4.0)
-    assert outcome(box, *steps, send(30, {30: 4.0})) == [("open", None, (1, 30, 12))]
+    assert outcome(box, *steps, send(30, {15: 4.0})) == [("open", None, (1, 15, 12))]
 
 
 def test_an_alarm_whose_start_is_corrected_stays_one_with_its_firing(public):
@@ -82,7 +83,7 @@ def test_a_correction_that_joins_an_open_alarm_to_a_closed_one_leaves_it_open(pr
 
 @pytest.mark.parametrize("limit", ["CORRECTIONS_MAX", "SCANS_MAX", "READINGS_MAX"])
 def test_a_search_that_meets_a_limit_dismisses_no_alarm(public, monkeypatch, limit):
-    monkeypatch.setattr(removals, limit, 0)
+    monkeypatch.setattr(past, limit, 0)
     steps = send(40, {1: 4.0, 31: 4.0}), change(42, 1, 4.0, 12.0), change(43, 1, 12.0, 5.0)
     steps += (change(44, 31, 4.0, 5.0),)
     assert outcome(public, *steps, rebuilds=False) == [("open", None, (1, 31, 12))]
@@ -121,8 +122,8 @@ def test_a_later_harmless_correction_does_not_hide_who_changed_an_alarm(box):
     box.settle()
     with box.view() as view:
         text = sentences.correction(*queries.page(view).items)
-    assert text.startswith("Corrected by utility/admin")
-    assert "and earlier by maker/admin. Before: 15 minutes, peak 99." in text
+    assert text.startswith("Corrected by maker/admin")
+    assert text.endswith("After: no episode. Other corrections of that period: utility/admin.")
 
 
 def test_late_readings_dismiss_the_trouble_of_dropouts_once_they_fill_them_all(box):
@@ -135,3 +136,83 @@ def test_late_readings_dismiss_the_trouble_of_dropouts_once_they_fill_them_all(b
     assert box.alarms() == []
     box.send([(80, None), (95, 4.0)])
     assert [it.from_us for it in box.alarms()] == [at(80)]
+
+
+@pytest.mark.parametrize("condition", [WARM, TOTAL])
+@pytest.mark.parametrize(
+    ("last", "state"),
+    [((1, 10.0, 39.0), "open"), ((31, 4.0, 9.0), "open"), ((1, 10.0, 9.0), "closed")],
+)
+def test_a_closed_alarm_returns_if_it_is_worse_or_longer_than_at_its_closing(
+    public, condition, last, state
+):
+    steps = send(50, {1: 40.0, 31: 4.0, 35: 4.0, 40: 9.0, 42: 4.0}), change(51, 1, 40.0, 10.0)
+    alarms = outcome(public, *steps, (52, "close"), change(53, *last), condition=condition)
+    assert [it[0] for it in alarms] == [state]
+
+
+def test_a_removed_episode_without_an_end_takes_in_no_later_alarm(private):
+    steps = (1, "send", "limit", [(1, 0.8)]), send(2, {1: 4.0})
+    steps += (20, "change", "limit", 1, 0.8, 8.0), send(99, {99: 12.0}), (100, "close")
+    condition = "telemetry.heat > telemetry.limit for 10m"
+    alarms = outcome(private, *steps, send(115, {110: 12.0, 115: 4.0}), condition=condition)
+    assert [it[:2] for it in alarms] == [("closed", None), ("open", (99, 115, 12))]
+
+
+def test_an_alarm_that_is_shortened_block_by_block_stays_one(box):
+    steps = [send(90, {1: 12.0, 20: 12.0, 40: 12.0, 60: 12.0, 80: 4.0})]
+    steps += [change(90 + it, it, 12.0, 4.0) for it in (20, 40, 60)]
+    assert outcome(box, *steps) == [("open", (1, 20, 12), (1, 80, 12))]
+
+
+def test_a_fast_clock_s_firing_stays_with_what_a_correction_leaves(public):
+    steps = send(5, {6: 12.0}), send(20, {19: 12.0}), change(21, 6, 12.0, 4.0)
+    outcome(public, *steps, condition="telemetry.heat > 8")
+    assert [it.firings for it in public.alarms()] == [1]
+
+
+def test_a_fast_clock_s_firing_outlasts_its_version(public):
+    public.adopt("when telemetry.heat > 8 then raise warm")
+    public.append(time_us=at(FIRST))
+    public.send([(FIRST + 2, 12.0)])
+    public.adopt("when telemetry.heat > 80 then raise warm", 2)
+    assert [it.verdict for it in public.alarms()] == ["not_checked"]
+
+
+def test_a_total_that_was_corrected_before_its_rule_raises_no_alarm(public):
+    public.send([(0, 90.0), (40, 4.0)])
+    public.change(0, 90.0, 4.0)
+    public.adopt(f"when {TOTAL} then raise warm")
+    assert public.alarms() == []
+
+
+def test_a_new_mirror_finds_the_corrections_that_its_lake_takes_in_after_its_start(private):
+    private.adopt()
+    private.send([(0, 12.0), (20, 4.0)])
+    private.change(0, 12.0, 4.0)
+    private.keepers.step(private.keepers.both[1], private.kept.now_us())
+    assert [it.recorded_peak for it in private.alarms()] == [12]
+
+
+def test_corrected_twins_for_which_a_step_has_no_time_get_their_alarms_later(public, monkeypatch):
+    public.run(op.create_twin("other", model=MODEL))
+    public.adopt()
+    for twin_id in ("box", "other"):
+        public.send([(0, 4.0), (1, 4.0)], twin_id=twin_id)
+        public.change(1, 4.0, 5.0, twin_id=twin_id)
+    public.settle()
+    for twin_id in ("box", "other"):
+        public.send([(2, 12.0), (20, 4.0)], twin_id=twin_id)
+    monkeypatch.setattr(keeper, "STEP_S", 0)
+    assert [(it.verdict, it.peak) for it in public.alarms()] == [("agreed", 12)] * 2
+
+
+def test_an_alarm_that_is_cut_into_spells_says_so_and_hides_no_other_in_its_group(public):
+    public.adopt()
+    public.send([(0, 30.0), (15, 4.0), (40, 12.0), (47, 12.0), (48, 12.0), (55, 4.0)])
+    public.change(47, 12.0, 4.0)
+    public.settle()
+    with public.view() as view:
+        (group,) = queries.groups(view).items
+    assert "14 minutes in total, peak 12 (over, in several spells," in group.newest.summary
+    assert group.latest.episode.peak == 30

@@ -260,3 +260,14 @@ def test_a_late_reading_that_moves_the_start_of_a_closed_alarm_does_not_open_it(
     private.run(op.close_alarm("box", "warm", alarm.version))
     private.send([(38, 11.0)])
     assert (private.alarms(), [it.start_us for it in private.alarms("closed")]) == ([], [at(38)])
+
+
+@pytest.mark.slow
+def test_a_pause_of_its_rule_dismisses_no_earlier_silence(public):
+    public.adopt("when silent(telemetry.heat) for 10m then raise quiet")
+    public.append(time_us=public.chain.now_us + 60 * MINUTE_US)
+    public.record("box", "heat", [(public.chain.now_us, 4.0)])
+    (expected,) = summary(public)
+    public.run(op.disable_rule(RULE))
+    public.run(op.accept_rule(RULE, 1))
+    assert summary(public) == [expected]

@@ -169,6 +169,23 @@ def test_samples_that_have_moved_to_the_lake_count_and_are_waited_for(public, tm
     assert (public.keepers.both[0].problem, check_episodes(public.database)) == (None, [])
 
 
+@pytest.mark.slow
+def test_a_corrected_total_is_reached_while_its_old_samples_cannot_be_read(public, tmp_path):
+    public.run(op.update_twin("box", set={"limit": 8.0}))
+    public.adopt("when telemetry.heat > limit for 25m in total then raise spoiled")
+    public.send([(35, 4.0), *spell(40), *spell(100, 60, 4.0)])
+    public.change(45, 12.0, 4.0)
+    public.send(spell(4_000, 3, 4.0))
+    public.settle()
+    Exported(public, tmp_path / "mirror", tmp_path / "store").catch_up(HOUR_US)
+    move_days(public, START_US - DAY_US)
+    public.settle()
+    shutil.move(tmp_path / "store", tmp_path / "away")
+    public.append(time_us=at(4_500))
+    public.send(spell(4_400, 8))
+    assert [it.name for it in public.alarms()] == ["spoiled"]
+
+
 @pytest.mark.parametrize("change", ["UPDATE episodes SET peak = 8.5", "DELETE FROM episodes"])
 def test_a_check_finds_a_changed_episode_and_a_repair_renews_it_with_its_alarm(public, change):
     public.adopt()

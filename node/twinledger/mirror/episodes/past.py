@@ -1,0 +1,175 @@
+"""A track's episodes as they would be without the corrections from some block on.
+
+Those with all corrections and those with none are stored. Where corrections lie close together,
+the ones in between are scanned here, within limits.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
+from typing import Final
+
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.episodes import corrections, lookups, readings
+from twinledger.mirror.episodes.alarm_rows import AlarmTable
+from twinledger.mirror.episodes.corrections import Correction
+from twinledger.mirror.episodes.pieces import END_US, Episode, State, episodes_of, hull, within
+from twinledger.mirror.episodes.readings import Lookup, Request, nearest
+from twinledger.mirror.episodes.scanner import Scanner
+from twinledger.mirror.episodes.scans import WORK_MAX
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.tracks import Track
+
+CORRECTIONS_MAX = 500
+SCANS_MAX = 50
+READINGS_MAX = 20_000
+"""The three limits of one `Past`."""
+_NEAREST: Final = 20
+_WIDENING: Final = 8
+
+
+class Past:
+    """One corrected track, for one renewal of its alarms.
+
+    Attributes:
+        is_complete: False once it has met a limit, or a lake that is down.
+        has_corrections: False if the corrections were too many to list.
+    """
+
+    def __init__(self, table: AlarmTable, track: Track) -> None:
+        self.is_complete = self.has_corrections = True
+        self.table, self.track, self.view = table, track, track.in_term(table.view)
+        self.condition = track.inputs.condition
+        self._readings = READINGS_MAX
+        self._scans: dict[tuple[int, int, int], list[Episode]] = {}
+        self._latest: dict[int, list[tuple[int, int]]] = {}
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Ends its block early if old samples cannot be read."""
+        try:
+            yield
+        except LedgerError as error:
+            if error.code not in readings.OLD_SAMPLES:
+                raise
+            self.is_complete = False
+
+    def corrections(self, from_us: int, to_us: int) -> list[Correction]:
+        """Returns those that bear on a period, each up to its series' next value, newest first."""
+        wanted = corrections.with_previous(self.view, self.track.inputs, from_us, to_us)
+        every = corrections.newest(self.view, wanted, CORRECTIONS_MAX + 1)
+        if len(every) > CORRECTIONS_MAX:
+            self.is_complete = self.has_corrections = False
+            return []
+        wanted = [Lookup(it.source, it.to_us, END_US, False) for it in every]
+        later = nearest(self.view, wanted, _NEAREST)
+        ends = (next((it[0] + 1 for it in own if it[2] is not None), END_US) for own in later)
+        return [it._replace(to_us=end_us) for it, end_us in zip(every, ends, strict=True)]
+
+    def stored(self, from_us: int, to_us: int, *, as_recorded: bool = False) -> list[Episode]:
+        """Returns the episodes of a period, with all corrections or with none."""
+        every = Layer(self.table.store, self.track, as_recorded).episodes(from_us, to_us)
+        return [it for it in every if it.state == State.HELD]
+
+    def undo(self, from_us: int, to_us: int, after: int = 0) -> Iterator[tuple[int, list[Episode]]]:
+        """Yields each block that corrected a period, newest first, with the episodes before it.
+
+        Beyond the limits, the recorded episodes stand in for those that it cannot scan.
+        """
+        held = self.stored(from_us, to_us)
+        near = self.stored(from_us, to_us, as_recorded=True) if from_us else []
+        every = self.corrections(*hull([(from_us, to_us), *(it.span for it in near)]))
+        own = (it for it in every if it.from_us <= to_us and from_us < it.to_us)
+        for height, of_block in groupby(own, attrgetter("height")):
+            if height <= after:
+                return
+            for each in of_block:
+                held = self._undone(held, each, [it for it in every if it.height < height])
+            yield height, within(held, from_us, to_us)
+
+    def _undone(
+        self, held: list[Episode], it: Correction, earlier: list[Correction]
+    ) -> list[Episode]:
+        old = within(held, it.from_us - 1, it.to_us)
+        span = hull([(it.from_us, it.to_us), *(each.span for each in old)])
+        new = self.stored(span[0] - 1, span[1], as_recorded=True)
+        from_us, to_us = hull([span, *(each.span for each in new)])
+        # Hours that only touch change nothing for each other, unless an episode lies across them.
+        slack_us = 1 if old or new or self.condition.reads_before else -1
+        if any(
+            each.from_us < to_us + slack_us and from_us - slack_us < each.to_us for each in earlier
+        ):
+            scanned = self.before(it.height, *span)
+            new = scanned if self.is_complete else new
+        rest = (each for each in held if each not in old and not within(new, *each.span))
+        return sorted([*rest, *new], key=attrgetter("start_us"))
+
+    def before(
+        self, height: int, from_us: int, to_us: int, until_us: int = END_US
+    ) -> list[Episode]:
+        """Returns the whole episodes that touch a period, without the corrections from a block on.
+
+        None goes on beyond `until_us`.
+        """
+        margin_us = self.condition.duration_us * (not self.condition.in_total) + MINUTE_US
+        while True:
+            first_us, last_us = max(from_us - margin_us, 0), to_us + margin_us
+            last_us = min(last_us if last_us < self.table.now_us else END_US, until_us)
+            every = within(self._scan(first_us, last_us, height), from_us - 1, to_us)
+            known = (it for it in every if it.state != State.UNKNOWN)
+            if not any(
+                0 < it.start_us <= first_us or it.to_us == last_us < until_us for it in known
+            ):
+                return [it for it in every if it.state == State.HELD]
+            margin_us *= _WIDENING
+
+    def _scan(self, from_us: int, to_us: int, height: int) -> list[Episode]:
+        track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height)
+        if key in self._scans:
+            return self._scans[key]
+        if self.is_complete and len(self._scans) < SCANS_MAX and self._readings > 0:
+            request = Request(inputs, from_us, to_us, corrected_by=height - 1)
+            count = max(self._readings // len(inputs.series), 1)
+            ((own, end_us),) = readings.load(self.view, [request], count)
+            self._readings -= len(own)
+            scanner = Scanner(self.condition, (it.column for it in inputs.sources if it.bound))
+            pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
+            if end_us == to_us:
+                every = episodes_of(self.condition, pieces)
+                self._scans[key] = [lookups.with_heights(self.view, track, it) for it in every]
+                return self._scans[key]
+        self.is_complete = False
+        return []
+
+    def horizon_us(self, height: int) -> int:
+        """Returns the end of the sample time of which anything was known before a block."""
+        return max(self._held_until_us(height, *it) for it in [(0, 0), *self._last(height)]) + 1
+
+    def known_us(self, it: Episode, height: int) -> int:
+        """Returns how long an episode was known to be before a block; below 0 if it was unknown."""
+        first = it.start_us, 0 if self.condition.silent else it.first_height
+        last = [each for each in self._last(height) if each[0] >= it.start_us]
+        if first[1] >= height:
+            first = min(self._nearest(height, *it.span, 1) if last else [], default=(END_US, 0))
+        until_us = max(self._held_until_us(height, *each) for each in (first, *last))
+        return min(until_us, it.to_us) - first[0]
+
+    def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
+        """A value holds for as long as the ledger has known it."""
+        now_us = block_time_us(self.view, height)
+        return time_us + now_us - block_time_us(self.view, heard_height) if heard_height else now_us
+
+    def _last(self, height: int) -> list[tuple[int, int]]:
+        if height not in self._latest:
+            self._latest[height] = self._nearest(height, 0, END_US, -_NEAREST)
+        return self._latest[height]
+
+    def _nearest(self, height: int, from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
+        """Returns the times and blocks of some readings from before a block."""
+        wanted = [Lookup(it, from_us, to_us, False) for it in self.track.inputs.sources]
+        every = nearest(replace(self.view, height=height - 1), wanted, count)
+        return [(it[0], it[3]) for own in every for it in own]
