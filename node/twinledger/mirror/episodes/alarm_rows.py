@@ -227,7 +227,7 @@ class AlarmTable:
     def _return_us(self, alarm: Alarm, closing: Any) -> int | None:
         """Returns when an alarm opens again after a closing; None if nothing says that it will."""
         version, height, closed_us, seen_us = closing
-        if alarm.start_us is None:
+        if alarm.start_us is None and alarm.recorded_start_us is None:
             return None
         if alarm.state == AlarmState.OPEN and alarm.closed_version == version:
             return 0

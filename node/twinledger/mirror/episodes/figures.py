@@ -12,6 +12,7 @@ from twinledger.mirror.episodes.matches import Period
 from twinledger.mirror.episodes.past import Past
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
 from twinledger.mirror.episodes.removals import Removal
+from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 
@@ -30,11 +31,12 @@ def with_figures(
 
     A `removal` has the earlier figures.
     """
-    track, parts = period.track, within(period.recorded, *span)
+    track = period.track
     current = _as_read(track, lookups.summed(within(period.current, *span)))
-    before = _as_read(track, removal.episode if removal else None)
-    if before is None or _is_same(current, before):
-        before = _as_read(track, lookups.summed(parts))
+    if removal and current and current.end_us is None:
+        held_us = current.held_us + max(removal.episode.counted_us - current.counted_us, 0)
+        removal = removal if held_us < removal.episode.held_us else None  # its value still holds
+    before = _as_read(track, removal.episode) if removal else _recorded(period, span, current)
     both = [it for it in (current, before) if it]
     figures: dict[str, Any] = {it: getattr(current, it, None) for it in _FIGURES}
     figures |= {it: getattr(current, it, 0) for it in RETURNING}
@@ -54,7 +56,34 @@ def with_figures(
     height = track.cached((span, ends, first, alarm.peak), look)
     # A reading that let it return has done so for good.
     alarm = alarm._replace(peak_height=max(it.peak_height for it in both))
+    if removal and track.inputs.condition.in_total:  # further spells count once they reach it
+        alarm = alarm._replace(last_height=0, peak_height=removal.episode.peak_height)
+    elif removal and (it := removal.episode).moment_us > alarm.moment_us:
+        alarm = alarm._replace(moment_us=it.moment_us, last_height=it.last_height)
     return corrected(alarm, height, before if height else None)
+
+
+def _recorded(period: Period, span: tuple[int, int], current: Episode | None) -> Episode | None:
+    """Returns a span's episode without corrections, up to its end or to the last of those."""
+    view, track, parts = period.table.view, period.track, within(period.recorded, *span)
+    whole = _as_read(track, lookups.summed(parts))
+    if current is None or _is_same(current, whole) or track.inputs.condition.in_total:
+        return whole
+
+    def last_height() -> int:
+        ends = hull([it.span for it in (current, *parts)])
+        return corrections.last_height(view, track, *span) or corrections.last_height(
+            view, track, *ends
+        )
+
+    height = track.cached((span, _recorded), last_height)
+    corrected_us = block_time_us(view, height)
+    if height < current.heard_height and corrected_us < current.start_us:
+        return current  # it has begun only after them
+    if parts and parts[-1].to_us > max(corrected_us, span[1]):
+        with (past := Past(period.table, track)).reading():
+            parts[-1] = past.ended(parts[-1], max(past.horizon_us(height), span[1]))
+    return _as_read(track, lookups.summed(parts))
 
 
 def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], first: int) -> int:
@@ -84,7 +113,7 @@ def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], fi
 def worsened(period: Period, alarm: Alarm) -> Alarm:
     """Lets an alarm return if corrections since its closing have lengthened or worsened it."""
     view, track = period.table.view, period.track
-    if not track.is_corrected or alarm.start_us is None:
+    if not track.is_corrected:
         return alarm
     span = (0, END_US) if track.inputs.condition.in_total else (alarm.from_us, alarm.to_us)
     seen = [
@@ -102,18 +131,18 @@ def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int
     height = corrections.last_height(past.view, past.track, *span)
     if height <= seen_height:
         return 0
-    present = seen = lookups.summed(past.stored(*span))
+    states = [lookups.summed(past.stored(*span))]
     with past.reading():
-        for _, held in past.undo(*span, after=seen_height):
-            seen = lookups.summed(held)
+        states += [lookups.summed(held) for _, held in past.undo(*span, after=seen_height)]
     if not past.is_complete:  # the recorded episodes are those that were seen, unless corrected
         if corrections.last_height(replace(past.view, height=seen_height), past.track, *span):
             return height
-        seen = lookups.summed(past.stored(*span, as_recorded=True))
-    if not (present and seen):
-        return height
-    is_longer = present.held_us > seen.held_us or present.to_us > seen.to_us
-    return height if is_longer or present.score > seen.score else 0
+        states[1:] = [lookups.summed(past.stored(*span, as_recorded=True))]
+    seen = states.pop()
+    for it in filter(None, states):
+        if not seen or it.held_us > seen.held_us or it.to_us > seen.to_us or it.score > seen.score:
+            return height
+    return 0
 
 
 def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:

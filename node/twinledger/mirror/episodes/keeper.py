@@ -282,7 +282,7 @@ class Keeper:
             every[scan.track].append(scan)
         raised, self._raised, spent_s = self._raised, set(), 0.0
         for track, own in every.items():
-            periods = [Layer(table.store, track, it.as_recorded).splice(*it[2:5]) for it in own]
+            periods = [_splice(table.store, it) for it in own]
             if track not in roster:
                 continue
             if track.is_corrected and spent_s > 3 * STEP_S:  # its renewal may have to read samples
@@ -315,6 +315,13 @@ class Keeper:
         table.save(rows, rows)
         ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")
         self._alarms_us = END_US if wake_us is None else wake_us
+
+
+def _splice(store: Connection, scan: scans.Scan) -> tuple[int, int]:
+    """Stores a scan's pieces, and returns the period whose alarms it may change."""
+    period = scan.from_us, scan.to_us
+    whole = Layer(store, scan.track, scan.as_recorded).splice(*period, scan.pieces)
+    return period if scan.as_recorded and scan.is_plain else whole  # it may never end
 
 
 def _block_hash(view: View, height: int) -> str:

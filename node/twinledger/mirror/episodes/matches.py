@@ -15,6 +15,7 @@ from twinledger.mirror.episodes.pieces import END_US, Episode, State, among, hul
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 
 @dataclass(slots=True)
@@ -72,6 +73,8 @@ class Period:
 
     def survivors(self, from_us: int, to_us: int) -> list[Match]:
         """Returns what corrections have left of an alarm of which a period was a part."""
+        if self._condition.in_total:
+            return self.near(0, END_US, 0)
         whole = within(self._search.shortened, from_us, to_us)
         return [it for each in whole for it in self.near(*each.span, 0)]
 
@@ -100,7 +103,26 @@ class Period:
         )
         if second and second.is_timed and it.to_us >= since_us + condition.duration_us:
             return True
-        return not condition.silent and self.made_height(match) >= track.since_height
+        return not condition.silent and self._is_corrected_in_term(it) and self._is_remade(match)
+
+    def _is_remade(self, match: Match) -> bool:
+        """Returns whether a corrected episode of earlier readings has or had a part in the term."""
+        track, it = self.track, match.anchor
+        recorded = None if match.removal else lookups.summed(within(self.recorded, *it.span))
+        if recorded and (recorded.height >= track.since_height or recorded.held_us < it.held_us):
+            return True
+        return self.made_height(match) >= track.since_height
+
+    def is_before_rule(self, match: Match) -> bool:
+        """Returns whether late readings have ended an episode before the rule could apply to it."""
+        it = match.anchor
+        if match.firings or it.height >= self.track.since_height or self.is_news(match, 0):
+            return False
+        return not (self._has_earlier_row(it) or self._is_corrected_in_term(it))
+
+    def _is_corrected_in_term(self, it: Episode) -> bool:
+        height = corrections.last_height(self.table.view, self.track, *it.span)
+        return height >= self.track.since_height
 
     def made_height(self, match: Match) -> int:
         """Returns the last correction that an alarm may owe its episode to, or 0."""
@@ -124,10 +146,26 @@ class Period:
             period = from_us, to_us
             self.rows = self.stored(*period)
             both = [lookups.total(it) if is_total else it.episodes(*period) for it in layers]
+            if self.track.is_corrected and not is_total:
+                both[1] = [it for it in both[1] if not self._is_outlived(it, from_us)]
             spans = [(it.start_us, it.to_us) for each in both for it in each]
             from_us, to_us = hull([period, *spans, *((it.from_us, it.to_us) for it in self.rows)])
         self.current, self.recorded = self._held(both[0]), self._held(both[-1])
         return from_us, to_us
+
+    def _is_outlived(self, recorded: Episode, from_us: int) -> bool:
+        """Returns whether a period begins only after the corrections of an earlier episode.
+
+        With a mistyped limit, that episode never ends, and says nothing about later alarms.
+        """
+        if recorded.start_us >= from_us:
+            return False
+        look = partial(corrections.last_height, self.table.view, self.track, *recorded.span)
+        height = self.track.cached(recorded.span, look)
+        return bool(height) and self._horizon_us(height) < from_us
+
+    def _horizon_us(self, height: int) -> int:
+        return block_time_us(self.table.view, height) + SAMPLE_LEAD_US_MAX + 1
 
     def _held(self, stretches: list[Episode]) -> list[Episode]:
         held = (it for it in stretches if it.state == State.HELD)
@@ -135,25 +173,31 @@ class Period:
 
     def _matches(self, from_us: int, to_us: int) -> list[Match]:
         current = [it for it in self.current if it.may_last]
-        if self._condition.silent:
-            current = [*filter(self._is_under_the_rule, current)]
+        if self._condition.silent:  # buffered readings may put it wholly before the rule
+            current = [
+                it for it in current if self.is_news(Match(it), 0) or self._has_earlier_row(it)
+            ]
         if self.track.is_corrected:
             self._search = self._removals((from_us, to_us))
-        matches = []
+        matches = list[Match]()
         for removal in reversed(self._search.removals):
             it = removal.episode
+            if removal.height < self.track.since_height and not self._has_earlier_row(it):
+                continue
             rest = self.current if self._condition.in_total else within(current, *it.span)
             current = [each for each in current if each not in rest]  # what is left of it
+            if matches and matches[-1].anchor.overlaps(*it.span):  # that joins two
+                rest = [matches.pop().anchor]
             start_us, end_us = hull([it.span, *(each.span for each in rest)])
             anchor = it._replace(start_us=start_us, end_us=None if end_us == END_US else end_us)
             matches.append(Match(anchor, removal))
         return sorted([*matches, *map(Match, current)], key=lambda it: it.anchor.start_us)
 
-    def _is_under_the_rule(self, silence: Episode) -> bool:
-        """Buffered readings may put a silence wholly before the rule, but not before a pause."""
+    def _has_earlier_row(self, episode: Episode) -> bool:
+        """Returns whether an episode was an alarm before a pause of its rule."""
         earlier = (it for it in self.rows if it.height < self.track.since_height)
-        return self.is_news(Match(silence), 0) or any(
-            it.verdict != Verdict.UNFOUNDED and silence.overlaps(it.from_us, it.to_us)
+        return any(
+            it.verdict != Verdict.UNFOUNDED and episode.overlaps(it.from_us, it.to_us)
             for it in earlier
         )
 
@@ -161,7 +205,8 @@ class Period:
         track, layers = self.track, (self.current, self.recorded)
         key = span, *(sum(it.lasted for it in each) for each in layers)
         search = track.cached(key, partial(removals.find, self._past, span, *layers))
-        track.awaited_us = max(track.awaited_us, search.until_us)
+        for _, height in search.removals:
+            track.awaited_us = max(track.awaited_us, self._horizon_us(height))
         return search
 
     def _join(self, firing: Firing) -> list[tuple[int, int]]:
@@ -178,7 +223,9 @@ class Period:
             self._past.is_complete &= is_sure
             if cause:
                 spans.append(cause)
-                match = next(iter(self.near(*cause, firing.time_us)), None)
+                match = next(
+                    iter(self.near(*cause, firing.time_us) or self.survivors(*cause)), None
+                )
         (match.firings if match else self.lone).append(firing)
         return spans
 

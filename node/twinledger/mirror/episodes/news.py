@@ -141,16 +141,17 @@ class News:
     def take_private(self, after_version: int) -> None:
         """Reads the lake, which had a version at the last step."""
         lake, readers, height = self._view.lake, self._roster.private, self._view.height
-        for collection, day in lake.irregular_days(
-            after_version, range(self._after + 1, height + 1)
-        ):
+        days = lake.irregular_days(after_version, range(self._after + 1, height + 1))
+        first_height = min(lake.arrivals(after_version) if days else (), default=height)
+        for collection, day in days:
             period = day * DAY_US, (day + 1) * DAY_US
-            self._take_corrections(lake.corrections(None, *period, height=height))
             for source, track in (it for each in readers.values() for it in each.items()):
                 if source.bound and any(
                     it.collection == collection for it in source.bound.bindings
                 ):
+                    self._roster.note_late_block(track, first_height)
                     self._roster.outdate(track, *period, source.column)
+            self._take_corrections(lake.corrections(None, *period, height=height))
         if height == self._after:
             return
         self._take_corrections(lake.corrections(None, after_height=self._after, height=height))

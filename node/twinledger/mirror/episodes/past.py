@@ -127,6 +127,14 @@ class Past:
                 return [it for it in every if it.state == State.HELD]
             margin_us *= _WIDENING
 
+    def ended(self, it: Episode, end_us: int, height: int = 1) -> Episode:
+        """Cuts off an episode that lacks the corrections from a block on."""
+        if it.to_us <= end_us:
+            return it
+        cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
+        scanned = self.before(height, it.start_us + 1, end_us, end_us)
+        return scanned[-1] if scanned else cut
+
     def _scan(self, from_us: int, to_us: int, height: int) -> list[Episode]:
         track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height)
         if key in self._scans:

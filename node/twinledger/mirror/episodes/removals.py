@@ -8,14 +8,18 @@ blocks, whenever a mirror reads them, and late readings refute it as they do any
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.corrections import Correction
 from twinledger.mirror.episodes.past import Past
 from twinledger.mirror.episodes.pieces import END_US, Episode, within
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+
+_RUN_US: Final = MINUTE_US
+"""Corrections of neighbouring hours that follow each other sooner than this count as one."""
 
 
 class Removal(NamedTuple):
@@ -39,11 +43,6 @@ class Search:
     removals: list[Removal] = field(default_factory=list)
     shortened: list[Episode] = field(default_factory=list)
     is_complete: bool = True
-
-    @property
-    def until_us(self) -> int:
-        """The time up to which further readings can change it."""
-        return max((it.counted_us for it, _ in self.removals), default=0)
 
 
 def find(
@@ -70,16 +69,19 @@ def behind(past: Past, span: tuple[int, int], height: int) -> Iterator[Episode]:
 
 
 def _total(past: Past) -> Search:
-    duration_us = past.condition.duration_us
+    duration_us, totals = past.condition.duration_us, list[Removal]()
     for height, held in past.undo(0, END_US):
         latest_us = block_time_us(past.view, height) + SAMPLE_LEAD_US_MAX
         if sum(max(min(it.to_us, latest_us) - it.start_us, 0) for it in held) < duration_us:
             continue
         if sum(max(past.known_us(it, height), 0) for it in held) >= duration_us:
-            *rest, last = within(held, 0, past.horizon_us(height))
-            total = lookups.summed([*rest, _ended(past, last, height, height)]) or last
-            return Search([Removal(total._replace(lasted=True), height)])
-    return Search()
+            *rest, last = within(held, 0, horizon_us := past.horizon_us(height))
+            total = lookups.summed([*rest, past.ended(last, horizon_us, height)]) or last
+            totals.append(Removal(total._replace(lasted=True), height))
+    if not totals:
+        return Search()
+    longest = max((it for it, _ in reversed(totals)), key=attrgetter("held_us"))
+    return Search([Removal(longest, totals[0].height)])
 
 
 def _episodes(
@@ -90,49 +92,42 @@ def _episodes(
     for it in (it for it in recorded if it.may_last and not _covers(taken, *it.span)):
         own = (each.height for each in every if it.overlaps(each.from_us - 1, each.to_us))
         if (height := min(own, default=0)) and past.known_us(it, height) >= duration_us:
-            first.append(Removal(_ended(past, it, height), height))
+            first.append(Removal(past.ended(it, past.horizon_us(height)), height))
     in_term = [it for it in first if it.height >= past.track.since_height]
-    whole, longer, between = [it for it, _ in in_term], [], []
-    for each in _repeated(every, span, duration_us):
-        if any(_covers(it, each.from_us, each.to_us - 1) for it in (taken, whole)):
+    shortened = [it for it, _ in in_term if within(taken, *it.span)]
+    gone, longer, between = [it for it, _ in in_term if it not in shortened], [], []
+    for each in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
+        reach = each.from_us, each.to_us - 1
+        if _covers(taken, *reach) or _covers(gone, *reach) or not past.is_complete:
             continue
-        if not past.is_complete:
-            break
-        for it in past.before(*each[:3], past.horizon_us(each.height)):
-            if _covers(whole, *it.span) or past.known_us(it, each.height) < duration_us:
+        if not _may_remove(past, each, every, _covers(shortened, reach[0], reach[0] + 1)):
+            continue
+        horizon_us = past.horizon_us(each.height)
+        for it in past.before(*each[:3], horizon_us):
+            if _covers(gone, *it.span) or past.known_us(it, each.height) < duration_us:
                 continue
             between.append(Removal(it, each.height))
             if _covers(recorded, *it.span):
-                original = _ended(past, within(recorded, *it.span)[0], each.height)
+                original = past.ended(within(recorded, *it.span)[0], horizon_us)
                 longer.append(Removal(original, each.height))
     between.sort(key=lambda it: -it.episode.held_us)
-    shortened = [it for it in whole if within(taken, *it.span)]
     return Search(_apart(taken, [*longer, *in_term, *between, *first]), shortened)
 
 
-def _repeated(
-    every: list[Correction], span: tuple[int, int], duration_us: int
-) -> Iterator[Correction]:
-    """Yields the corrections of a period that may have removed an alarm which others had shaped.
-
-    What a correction leaves of that alarm is too short, so those others lie within the duration.
-    """
-    for each in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
-        from_us, to_us = each.from_us - duration_us, each.to_us + duration_us
-        if any(
-            it.height < each.height and it.from_us < to_us and from_us < it.to_us for it in every
-        ):
-            yield each
-
-
-def _ended(past: Past, it: Episode, height: int, uncorrected_from: int = 1) -> Episode:
-    """Returns the part of an episode up to a block."""
-    end_us = past.horizon_us(height)
-    if it.to_us <= end_us:
-        return it
-    cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
-    scanned = past.before(uncorrected_from, it.start_us + 1, end_us, end_us)
-    return scanned[-1] if scanned else cut
+def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_shortened: bool) -> bool:
+    """Returns whether a correction may have removed an alarm which earlier ones had shaped."""
+    earlier, duration_us = (
+        [each for each in every if each.height < it.height],
+        past.condition.duration_us,
+    )
+    # What it leaves of that alarm is too short, so one of those lies within the duration.
+    from_us, to_us = it.from_us - duration_us, it.to_us + duration_us
+    near = [each.height for each in earlier if each.from_us < to_us and from_us < each.to_us]
+    if not (is_in_shortened and earlier):
+        return bool(near)
+    return not near or block_time_us(past.view, max(near)) + _RUN_US <= block_time_us(
+        past.view, it.height
+    )
 
 
 def _apart(taken: list[Episode], candidates: Iterable[Removal]) -> list[Removal]:

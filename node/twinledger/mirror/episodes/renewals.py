@@ -79,7 +79,8 @@ def _renew(period: Period) -> None:
     for row in rest.values():
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
         near = period.near(row.from_us, row.to_us, time_us)
-        if near := near or period.survivors(row.from_us, row.to_us):
+        near = near or period.survivors(row.from_us, row.to_us)
+        if near := [it for it in near if not period.is_before_rule(it)]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(period, row, None), []))

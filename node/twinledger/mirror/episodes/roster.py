@@ -117,6 +117,15 @@ class Roster:
                 self.outdate_all(track, view.visibility.time_us)
         self._has_seen_lake = True
 
+    def note_late_block(self, track: Track, height: int) -> None:
+        """Has a track go through the terms again that lacked a block's private samples."""
+        track.is_sealed &= height > track.last_height
+        if track.past and height <= track.since_height:
+            track.past = "?"
+            track.sources = json.dumps(json.loads(track.sources) | {"past": track.past})
+            self.changed.add(track)
+            self.unchecked[track.twin_id] = None
+
     def note_twin(self, twin_id: str) -> None:
         """Has a twin checked, and those that read it."""
         keys = self.readers.get(twin_id, {}).values()

@@ -38,7 +38,7 @@ _MOMENT_WORK: Final = 10
 _Outcome: TypeAlias = tuple[str, str]
 _FALSE: Final[_Outcome] = ("", "")
 _HELD: Final[_Outcome] = (State.HELD, "")
-_RANKS: Final = ("", State.DROPOUT, State.UNKNOWN, State.FAILED, State.HELD)
+_RANKS: Final = (State.DROPOUT, "", State.UNKNOWN, State.FAILED, State.HELD)
 _TIME: Final = itemgetter(0)
 
 

@@ -132,7 +132,7 @@ def test_late_readings_dismiss_the_trouble_of_dropouts_once_they_fill_them_all(b
     assert [it.from_us for it in box.alarms()] == [at(60)]
     box.send([(62, 4.0)])
     assert [it.from_us for it in box.alarms()] == [at(40)]
-    box.send([(42, 4.0)])
+    box.send([(40, 4.0)])
     assert box.alarms() == []
     box.send([(80, None), (95, 4.0)])
     assert [it.from_us for it in box.alarms()] == [at(80)]
@@ -156,13 +156,38 @@ def test_a_removed_episode_without_an_end_takes_in_no_later_alarm(private):
     steps += (20, "change", "limit", 1, 0.8, 8.0), send(99, {99: 12.0}), (100, "close")
     condition = "telemetry.heat > telemetry.limit for 10m"
     alarms = outcome(private, *steps, send(115, {110: 12.0, 115: 4.0}), condition=condition)
-    assert [it[:2] for it in alarms] == [("closed", None), ("open", (99, 115, 12))]
+    assert alarms == [("closed", None, (1, 20, 4)), ("open", (99, 115, 12), None)]
 
 
 def test_an_alarm_that_is_shortened_block_by_block_stays_one(box):
     steps = [send(90, {1: 12.0, 20: 12.0, 40: 12.0, 60: 12.0, 80: 4.0})]
-    steps += [change(90 + it, it, 12.0, 4.0) for it in (20, 40, 60)]
+    steps += [change(91 + it / 100, it, 12.0, 4.0) for it in (20, 40, 60)]
     assert outcome(box, *steps) == [("open", (1, 20, 12), (1, 80, 12))]
+    assert box.alarms("unfounded") == []
+
+
+def test_a_part_that_one_correction_has_left_outlasts_a_later_one(box):
+    steps = send(90, {1: 30.0, 20: 12.0, 40: 12.0, 60: 4.0}), change(91, 20, 12.0, 4.0)
+    alarms = outcome(box, *steps, change(150, 1, 30.0, 4.0))
+    assert alarms == [("open", None, (1, 20, 30)), ("open", (40, 60, 12), (1, 60, 30))]
+
+
+def test_an_alarm_that_has_returned_stays_open_when_its_readings_are_corrected_away(box):
+    steps = send(1, {1: 9.0}), send(12, {12: 9.0}), (13, "close"), send(20, {15: 30.0, 20: 4.0})
+    steps += change(21, 1, 9.0, 4.0), change(21, 12, 9.0, 4.0), change(21, 15, 30.0, 4.0)
+    assert outcome(box, *steps) == [("open", None, (1, 20, 30))]
+
+
+def test_a_false_total_keeps_its_minutes_and_does_not_return_for_a_short_spell(box):
+    steps = send(40, {1: 85.0, 10: 85.0, 40: 4.0}), change(41, 1, 85.0, 4.0)
+    steps += change(42, 10, 85.0, 4.0), (43, "close"), send(60, {58: 9.0, 60: 4.0})
+    assert outcome(box, *steps, condition=TOTAL) == [("closed", (58, 60, 9), (1, 40, 85))]
+
+
+def test_a_total_keeps_the_firing_of_a_spell_that_is_corrected_away(public):
+    steps = send(90, {1: 9.0, 30: 4.0, 50: 9.0, 80: 4.0}), change(91, 50, 9.0, 4.0)
+    outcome(public, *steps, condition=TOTAL)
+    assert [it.firings for it in public.alarms()] == [2]
 
 
 def test_a_fast_clock_s_firing_stays_with_what_a_correction_leaves(public):
@@ -202,9 +227,9 @@ def test_corrected_twins_for_which_a_step_has_no_time_get_their_alarms_later(pub
         public.change(1, 4.0, 5.0, twin_id=twin_id)
     public.settle()
     for twin_id in ("box", "other"):
-        public.send([(2, 12.0), (20, 4.0)], twin_id=twin_id)
+        public.send([(2, 12.0), (3, None), (20, 4.0)], twin_id=twin_id)
     monkeypatch.setattr(keeper, "STEP_S", 0)
-    assert [(it.verdict, it.peak) for it in public.alarms()] == [("agreed", 12)] * 2
+    assert [(it.verdict, it.peak) for it in public.alarms()] == [("missed", 12)] * 2
 
 
 def test_an_alarm_that_is_cut_into_spells_says_so_and_hides_no_other_in_its_group(public):
@@ -216,3 +241,9 @@ def test_an_alarm_that_is_cut_into_spells_says_so_and_hides_no_other_in_its_grou
         (group,) = queries.groups(view).items
     assert "14 minutes in total, peak 12 (over, in several spells," in group.newest.summary
     assert group.latest.episode.peak == 30
+
+
+def test_a_closing_does_not_cover_what_corrections_bring_back_and_remove_again(private):
+    steps = send(30, {1: 25.0, 20: 4.0}), change(31, 1, 25.0, 4.0), (40, "close")
+    steps += change(50, 1, 4.0, 20.0), change(60, 1, 20.0, 4.0)
+    assert outcome(private, *steps) == [("open", None, (1, 20, 25))]

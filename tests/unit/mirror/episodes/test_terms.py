@@ -271,3 +271,27 @@ def test_a_pause_of_its_rule_dismisses_no_earlier_silence(public):
     public.run(op.disable_rule(RULE))
     public.run(op.accept_rule(RULE, 1))
     assert summary(public) == [expected]
+
+
+@pytest.mark.slow
+def test_a_segment_that_comes_late_brings_the_alarms_of_a_replaced_version(private):
+    private.adopt()
+    private.send(spell(40))
+    private.adopt(HOT, 2)
+    private.kept.copies[[*private.files.raw][-1]] = None
+    private.settle(1)
+    private.settle(1)
+    assert warnings(private)
+    private.kept.copies.clear()
+    private.settle(60)
+    assert [it[:2] for it in summary(private)] == [(1, at(40))]
+
+
+@pytest.mark.slow
+def test_a_late_reading_that_ends_an_episode_before_its_rule_dismisses_the_alarm(private):
+    private.send(spell(40)[:-1])
+    private.adopt()
+    private.settle(11)
+    assert private.alarms()
+    private.send(spell(40)[-1:])
+    assert private.alarms() == []
