@@ -50,7 +50,10 @@ def arisen(
         confirmed_height, due_us = _confirmation(table, track, alarm, it, reached_us)
         is_simple = len(condition.paths) == 1 and not is_total
         height = max(confirmed_height, it.first_height if is_simple else height)
-    alarm = table.arisen(alarm, min(max(height, since, made_height), view.height))
+    height = min(max(height, since, made_height), view.height)
+    if track.is_resumed:  # a later term knows by this height that the alarm is not its own
+        height = min(height, track.last_height - 1)
+    alarm = table.arisen(alarm, height)
     return alarm._replace(known_us=max(alarm.known_us, due_us), wake_us=wake_us)
 
 

@@ -113,9 +113,11 @@ class Period:
             return True
         return self.made_height(match) >= track.since_height
 
-    def is_before_rule(self, match: Match) -> bool:
-        """Returns whether late readings have ended an episode before the rule could apply to it."""
+    def is_before_rule(self, match: Match, row: Alarm) -> bool:
+        """Returns whether late readings have ended a row's episode before the rule could apply."""
         it = match.anchor
+        if self._is_earlier(row):
+            return False
         if match.firings or it.height >= self.track.since_height or self.is_news(match, 0):
             return False
         return not (self._has_earlier_row(it) or self._is_corrected_in_term(it))
@@ -195,11 +197,11 @@ class Period:
 
     def _has_earlier_row(self, episode: Episode) -> bool:
         """Returns whether an episode was an alarm before a pause of its rule."""
-        earlier = (it for it in self.rows if it.height < self.track.since_height)
-        return any(
-            it.verdict != Verdict.UNFOUNDED and episode.overlaps(it.from_us, it.to_us)
-            for it in earlier
-        )
+        earlier = filter(self._is_earlier, self.rows)
+        return any(episode.overlaps(it.from_us, it.to_us) for it in earlier)
+
+    def _is_earlier(self, row: Alarm) -> bool:
+        return row.height < self.track.since_height and row.verdict != Verdict.UNFOUNDED
 
     def _removals(self, span: tuple[int, int]) -> removals.Search:
         track, layers = self.track, (self.current, self.recorded)

@@ -94,7 +94,8 @@ def _episodes(
         if (height := min(own, default=0)) and past.known_us(it, height) >= duration_us:
             first.append(Removal(past.ended(it, past.horizon_us(height)), height))
     in_term = [it for it in first if it.height >= past.track.since_height]
-    shortened = [it for it, _ in in_term if within(taken, *it.span)]
+    remaining = [it for it, _ in first if within(taken, *it.span)]
+    shortened = [it for it, _ in in_term if it in remaining]
     gone, longer, between = [it for it, _ in in_term if it not in shortened], [], []
     for each in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
         reach = each.from_us, each.to_us - 1
@@ -111,7 +112,7 @@ def _episodes(
                 original = past.ended(within(recorded, *it.span)[0], horizon_us)
                 longer.append(Removal(original, each.height))
     between.sort(key=lambda it: -it.episode.held_us)
-    return Search(_apart(taken, [*longer, *in_term, *between, *first]), shortened)
+    return Search(_apart(taken, [*longer, *in_term, *between, *first]), remaining)
 
 
 def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_shortened: bool) -> bool:

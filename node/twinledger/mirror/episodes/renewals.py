@@ -80,7 +80,7 @@ def _renew(period: Period) -> None:
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
         near = period.near(row.from_us, row.to_us, time_us)
         near = near or period.survivors(row.from_us, row.to_us)
-        if near := [it for it in near if not period.is_before_rule(it)]:
+        if near := [it for it in near if not period.is_before_rule(it, row)]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(period, row, None), []))

@@ -274,6 +274,36 @@ def test_a_pause_of_its_rule_dismisses_no_earlier_silence(public):
 
 
 @pytest.mark.slow
+def test_a_mirror_that_was_down_during_a_pause_has_an_earlier_unconfirmed_alarm(private):
+    private.adopt()
+    private.send([(40, 12.0), (52, 4.0)])
+    private.run(op.disable_rule(RULE))
+    private.run(op.accept_rule(RULE, 1))
+    assert [it[1] for it in summary(private)] == [at(40)]
+
+
+@pytest.mark.slow
+def test_a_correction_during_a_pause_leaves_an_alarm_with_the_rest_of_its_episode(box):
+    box.adopt()
+    box.send([(0, 4.0)])
+    now = (box.chain.now_us - at(0)) // MINUTE_US + 2
+    box.append(time_us=at(now + 12))
+    box.send([(now, 12.0), (now + 12, 12.0)])
+    box.append(time_us=at(now + 13))
+    box.run(op.disable_rule(RULE))
+    assert len(box.alarms()) == 1
+    box.append(time_us=at(now + 40))
+    box.send([(now + 20, 12.0), (now + 40, 4.0)])
+    box.change(now, 12.0, 4.0)
+    box.change(now + 12, 12.0, 4.0)
+    box.run(op.accept_rule(RULE, 1))
+    expected = [(at(now + 20), at(now))]
+    assert [(it.start_us, it.recorded_start_us) for it in box.alarms()] == expected
+    box.rebuild()
+    assert [(it.start_us, it.recorded_start_us) for it in box.alarms()] == expected
+
+
+@pytest.mark.slow
 def test_a_segment_that_comes_late_brings_the_alarms_of_a_replaced_version(private):
     private.adopt()
     private.send(spell(40))
