@@ -282,7 +282,7 @@ class _Replay:
         path = condition.peak_path
         key = related_path(path)[1] if path.startswith(RELATED) else path
         unit = next((it.unit for it in inputs.sources if it.key == key), "")
-        self._report.add_episodes(twin_id, unit, every, self._period)
+        self._report.add_episodes(twin_id, unit, every, self._period, self._view.visibility.time_us)
         return [it for it in every if it.overlaps(*self._period)]
 
     def _case(self, twin_id: str, inputs: Inputs, course: Course) -> Case:

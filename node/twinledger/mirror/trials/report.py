@@ -102,7 +102,7 @@ class Report:
     cut_at: str = ""
 
     def add_episodes(
-        self, twin_id: str, unit: str, every: Sequence[Episode], period: Period
+        self, twin_id: str, unit: str, every: Sequence[Episode], period: Period, now_us: int
     ) -> None:
         """Takes a twin's episodes and unchecked stretches; for a total, the earlier ones too."""
         left_us = self.condition.duration_us if self.condition.in_total else 0
@@ -114,9 +114,10 @@ class Report:
                 if start_us < end_us and len(self.not_checked) < self.limit:
                     self.not_checked.append(UncheckedStretch(twin_id, start_us, end, it.reason))
                 continue
-            if 0 < left_us <= it.held_us:
+            held_us = it.held_us + max(min(it.to_us, now_us) - it.counted_us, 0)  # a value holds
+            if 0 < left_us <= held_us and it.start_us + left_us <= period.to_us:
                 self.totals.append((twin_id, it.start_us + left_us))
-            left_us -= it.held_us
+            left_us -= held_us
             if not it.overlaps(*period):
                 continue
             self.episode_counts[it.lasted] += 1

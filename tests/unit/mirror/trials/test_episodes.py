@@ -111,9 +111,8 @@ def test_a_short_list_has_the_episodes_that_lasted_and_all_count_for_a_total(wor
     world.send([(-9, 9.0), (-8, 5.0), *SPELLS])
     (episode,) = tried(world, limit=1).episodes
     assert (episode.start_us, episode.minutes, episode.peak) == (at(5), 15, 12)
-    over, under = (
-        tried(world, f"when heat > 8 for {it} in total then raise spoilt") for it in ("17m", "19m")
-    )
+    total = "when heat > 8 for {} in total then raise spoilt"
+    over, under = (tried(world, total.format(it), until_us=at(59)) for it in ("17m", "19m"))
     assert (over.twins_over_total, under.twins_over_total) == (1, 0)
     assert [it.endswith("23:56:00 UTC, box.") for it in over.notes if "add up" in it] == [True]
 
@@ -169,6 +168,16 @@ def test_a_map_that_the_reader_may_not_read_is_not_taken_for_absent(world):
     other = tried(world, body, by=GUEST)
     assert (tried(world, body).count, other.count, other.complete) == (1, 0, False)
     assert other.episodes == ()
+
+
+def test_a_value_that_still_holds_counts_for_a_total_as_it_does_for_the_alarm(world):
+    total = "when telemetry.heat > 8 for 30m in total then raise spoilt"
+    world.adopt(total)
+    world.send([(0, 9.0), (20, 4.0), (40, 9.0)])
+    world.settle(35)
+    assert [it.time_us for it in world.alarms()] == [at(50)]
+    trials = [tried(world, total, until_us=it) for it in (at(49), at(51), None)]
+    assert [it.twins_over_total for it in trials] == [0, 1, 1]
 
 
 def test_a_total_counts_the_time_before_the_period(world):
