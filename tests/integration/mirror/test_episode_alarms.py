@@ -9,14 +9,17 @@ from functools import partial
 
 import pytest
 import requests
+from playwright.sync_api import expect
 
 from tests.support.cli.user import WITHIN_S, User, until
+from tests.support.mirror.browser import launched, visit
 from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.portal.explorer.acting.wording import effects_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -193,3 +196,37 @@ def test_an_alarm_that_a_dated_closing_has_left_open_can_be_closed_by_version(mi
         await_open(mirror, "cask", 30.0)
         close()
     await_open(mirror, "cask")
+
+
+def test_a_correction_looks_like_no_failure_and_marks_the_alarm_of_a_replaced_version(
+    mirror: MirrorRun,
+):
+    text = 'rule urn for twin "urn" when telemetry.heat > {} for 10m then raise stews'
+    with ledger_of(mirror) as ledger:
+        ledger.twins.create("urn")
+        ledger.rules.add(text.format(8), accept=True)
+        samples = [(START_US + it * MINUTE_US, 9.5 if it < 20 else 4.0) for it in range(21)]
+        ledger.twins.record("urn", {"heat": samples})
+        await_open(mirror, "urn", 9.5)
+        ledger.rules.add(text.format(9), accept=True)
+        done = ledger.twins.correct("urn", "heat", START_US + MINUTE_US, 9.25, reason="r")
+        trial = ledger.twins.correct("urn", "heat", START_US, 9.25, reason="r", dry_run=True)
+    assert "a mirror judges any alarm" in str([*effects_of(trial.simulation, {})])
+    mirror.wait_for(height := done.receipts[-1].height)
+    until(lambda: rest(mirror, "/alarms?twin=urn")["items"][-1]["is_outdated"], "it is outdated")
+    user = User(TWINLEDGER_MIRROR__DIR=str(mirror.folder))
+    listed = user.type("alarm", "list", "--twin", "urn", "--devnet", mirror.layout.path)
+    assert "urn, stews: Its readings were corrected after the rule was replaced" in listed
+    assert "20       9.5" in user.follow(Step.LIST_EPISODES, listed)
+    pages = {
+        "/alarms?twin=urn": "Its readings were corrected after the rule was replaced",
+        "/twins/urn": "left the alarm to the mirror",
+        "/rules/utility/urn": "the ledger could not tell the duration",
+        f"/blocks/{height}": "Rules left an alarm to the mirror 1 time.",
+    }
+    with launched() as browser:  # only now, because its event loop rules out the command line
+        tab = browser.new_page()
+        for path, words in pages.items():
+            visit(tab, mirror.url + path)
+            expect(tab.locator("main")).to_contain_text(words)
+            expect(tab.locator("main")).not_to_contain_text("failed")

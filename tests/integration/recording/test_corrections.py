@@ -588,8 +588,26 @@ def test_only_a_rule_that_does_more_than_raise_warns_of_what_a_mirror_judges(
     tub = world.twin([(NEW_YEAR + QUARTER * n, it) for n, it in enumerate(values)], name)
     line = "twin", "correct", tub, "soh", "2026-01-01T00:15Z", 13, "--reason", "r"
     for option in ("--dry-run", "--allow-commands"):
-        warned = " ".join(world.run(*line, option).stderr.split())
+        result = world.run(*line, option)
+        warned = " ".join(result.stderr.split())
         assert ("for how long" in warned, "does not undo" in warned) == (bool(more),) * 2
+        assert "could not tell the duration, so a mirror judges any alarm" in result.stdout
+
+
+def test_an_operator_who_gets_no_detail_learns_why_a_duration_fails(world: World) -> None:
+    text = 'rule vat for model "Vat" when telemetry.soh > 8 for 15m then raise warm'
+    world.ledger.rules.add(text, accept=True)
+    vat = world.twin([(NEW_YEAR + QUARTER * n, it) for n, it in enumerate([12, 12, 5])], "Vat")
+    vet, key = Identity.generate(f"{world.admin.name.partition('/')[0]}/vet"), world.folder / "vet"
+    vet.save(key)
+    rights = [Permission.READ, Permission.WRITE, Permission.CORRECT]
+    world.ledger.submit(
+        operations.admit_identity(vet.name, vet.public_key, Role.OPERATOR),
+        operations.put_rule(vat, operations.rule(f"identity:{vet.name}", rights)),
+    )
+    line = "twin", "correct", vat, "soh", "2026-01-01T00:15Z", 13, "--reason", "r"
+    for options in (["--dry-run"], []):
+        assert "so a mirror judges any alarm" in world.run(*line, *options, key=key).stdout
 
 
 def test_a_rule_that_only_raises_still_warns_of_its_other_failures(world: World) -> None:

@@ -126,6 +126,14 @@ def _print_alarms(alarms: list[RaisedAlarm], counts: list[int], *, full: bool) -
     ]
     for note in dict.fromkeys(notes):
         print_sentence(note)
+    for note in dict.fromkeys(_outdated(it) for it in alarms if it.is_outdated):
+        click.echo(note)
+
+
+def _outdated(alarm: RaisedAlarm) -> str:
+    rule = (alarm.rule or "").partition("@")[0]
+    command = next_command(Step.LIST_EPISODES, rule=rule, twin=alarm.twin_id)
+    return f"{alarm.twin_id}, {alarm.name}: {sentences.outdated(alarm, f'`{command}`')}"
 
 
 def _cells(alarm: RaisedAlarm, *, full: bool) -> list[object]:

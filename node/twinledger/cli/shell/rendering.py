@@ -22,7 +22,7 @@ from twinledger.inputs.findings import Finding
 from twinledger.ledger import json_form
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
-from twinledger.ledger.receipt import Firing
+from twinledger.ledger.receipt import UNKNOWN_DURATION, Firing
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.phrases import plural, without_escapes
 from twinledger.v1 import access_pb2
@@ -62,12 +62,21 @@ def event_lines(receipt: TransactionReceipt) -> list[str]:
         if cause.code:
             reason = f"{cause.code}: {cause.detail}" if cause.detail else cause.code
             lines[cause.position] += f" ({reason})"
+    for firing in receipt.firings:
+        if note := duration_note(firing.detail):
+            lines[firing.position] += f".{note}"
     for parts, others in reversed(_fan_outs(receipt.firings)):
         if len(parts) > _PARTS_MAX:
             last = max((*parts, *others), key=attrgetter("position"))
             end = last.position + len(last.events) + 1
             lines[parts[0].position : end] = _part_lines(parts, others)
     return lines
+
+
+def duration_note(detail: str) -> str:
+    """Returns a space and a sentence if a rule has failed on a duration; else nothing."""
+    note = " The ledger could not tell the duration, so a mirror judges any alarm."
+    return note if detail.endswith(UNKNOWN_DURATION) else ""
 
 
 def _fan_outs(firings: Sequence[Firing]) -> list[tuple[list[Firing], list[Firing]]]:

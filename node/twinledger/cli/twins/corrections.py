@@ -23,7 +23,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.cli.shell.rendering import event_lines, value_text
+from twinledger.cli.shell.rendering import duration_note, event_lines, value_text
 from twinledger.cli.shell.sample_files import read_source
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.model_values import Fitter
@@ -33,8 +33,10 @@ from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestam
 from twinledger.client.internal.reading import possible_notices, without_notices
 from twinledger.client.internal.writing import SeriesCorrector, Wanted, withdrawals, writer_of
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
+from twinledger.ledger.receipt import Firing
 from twinledger.proofs.wording.phrases import plural
 
 
@@ -163,16 +165,28 @@ def print_corrected(subject: str, result: Corrected) -> None:
         last = result.receipts[-1]
         for line in event_lines(last)[last.firings[0].position :] if last.firings else ():
             click.echo(line)
+        _print_likely_cause(last.firings)
         click.echo(f"in block {last.height}, transaction {last.transaction_id.hex()}")
         return
     if result.simulation:
         for firing in without_notices(result.simulation.receipt):
-            print_sentence(f"The rule {firing.rule} would {'fail' if firing.failed else 'fire'}.")
+            verb, note = "fail" if firing.failed else "fire", duration_note(firing.detail)
+            print_sentence(f"The rule {firing.rule} would {verb}.{note}")
+        _print_likely_cause(result.simulation.receipt.firings)
         for firing in possible_notices(result.simulation.receipt):
             print_sentence(f"The rule {firing.rule} would raise an alarm after failing.")
     else:
         click.echo("Its hour takes several transactions or is private, so rules were not tried.")
     click.echo("Nothing was changed. This is one node's unproven answer.")
+
+
+def _print_likely_cause(firings: Iterable[Firing]) -> None:
+    """Only admins and auditors get the detail that tells an unknown duration from other errors."""
+    if any(it.code == Code.RULE_ERROR and not it.detail for it in firings):
+        click.echo(
+            "That is usual for a rule with a duration: after a correction the ledger cannot tell"
+            " the duration, so a mirror judges any alarm."
+        )
 
 
 def _text(value: Any) -> str:

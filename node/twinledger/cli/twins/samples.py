@@ -26,6 +26,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
+from twinledger.cli.shell.rendering import duration_note
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source, sample_lines
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.corrections import correct_series, print_corrected
@@ -326,7 +327,8 @@ def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
         if code and not failed:
             why = last_details[rule, code] or "its samples are old"
             outcome += f" and left out an action: {why}"
-        click.echo(printable(f"The rule {rule} {outcome}."))
+        note = duration_note(last_details[rule, code])
+        click.echo(printable(f"The rule {rule} {outcome}.{note}"))
     alarms = Counter(it.rule for each in receipts for it in possible_notices(each))
     for rule, count in sorted(alarms.items()):
         click.echo(printable(f"The rule {rule} raised {plural(count, 'alarm')} after failing."))

@@ -62,6 +62,7 @@ class Step(Enum):
     ASK_TO_TRANSFER = "access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE"
 
     LIST_ALARMS = "alarm list --profile PROFILE"
+    LIST_EPISODES = "alarm episodes RULE TWIN --profile PROFILE"
     CLOSE_ALARM = "alarm close TWIN EVENT --through VERSION --profile PROFILE"
     CLOSE_SEEN_ALARM = "alarm close TWIN EVENT --through VERSION --seen TIME --profile PROFILE"
 

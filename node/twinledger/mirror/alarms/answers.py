@@ -94,6 +94,7 @@ class Spell:
         not_checked: The reason, if it is no episode; else empty.
         in_part: Whether it borders on a time that is not checked for you. It has no peak then.
         is_sum: Whether it is the sum of several spells between its start and its end.
+        is_too_short: Whether it falls short of the rule's duration, even with a value that holds.
     """
 
     start_us: int
@@ -108,6 +109,7 @@ class Spell:
     not_checked: str = ""
     in_part: bool = False
     is_sum: bool = False
+    is_too_short: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +135,8 @@ class RaisedAlarm:
     """An episode with the events that its rule raised, or an event that has no episode.
 
     `value` and `origin` are those of its newest event. Without any, `origin` has the block in which
-    it arose, and no transaction. `holds`, `episode` and `correction` are only for those who may
-    read the rule's inputs.
+    it arose, and no transaction. `holds`, `episode`, `correction` and `is_outdated` are only for
+    those who may read the rule's inputs.
 
     Attributes:
         version: The twin's version at its newest event, or else when it arose. For a private
@@ -155,6 +157,8 @@ class RaisedAlarm:
         returned: Whether it was closed, and is open again because its condition went on.
         is_private: Whether it rests on private samples.
         summary: One sentence with its twin, name and figures.
+        is_outdated: Whether its readings were corrected after its version of the rule was replaced.
+            `episode` and `correction` do not follow such a correction.
         seen_at_us: In a list, up to when the readings were checked. Give it with a closing, so that
             this covers nothing that came later. None if no rule of its twin raises its name.
             It is 0 while the alarm cannot be closed, because its twin is being checked.
@@ -181,6 +185,7 @@ class RaisedAlarm:
     returned: bool = False
     is_private: bool = False
     summary: str = ""
+    is_outdated: bool = False
     seen_at_us: int | None = field(default=None, compare=False)
 
     def to_json(self) -> Any:
@@ -195,7 +200,7 @@ class AlarmGroup:
     Attributes:
         count: Their number.
         newest: The one of the newest block. A closing through it covers all.
-        latest: The one with the latest time, if that is another, as after an upload of old
+        latest: The one that reaches the latest time, if that is another, as after an upload of old
             readings. It tells how the twin is doing, so one that was corrected away comes last.
     """
 
@@ -209,6 +214,7 @@ def without_private_values(alarm: RaisedAlarm) -> RaisedAlarm:
     if not alarm.is_private:
         return alarm
     origin = replace(alarm.origin, observed_at_us=None)
-    alarm = replace(alarm, episode=None, correction=None, holds=None, origin=origin)
+    alarm = replace(alarm, episode=None, correction=None, holds=None, is_outdated=False)
     summary = f"{alarm.twin_id}: {alarm.name}, by private readings."
-    return replace(alarm, time_us=origin.block_time_us, summary=summary, explanation="")
+    time_us = origin.block_time_us
+    return replace(alarm, origin=origin, time_us=time_us, summary=summary, explanation="")

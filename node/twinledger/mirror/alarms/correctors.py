@@ -1,20 +1,25 @@
-"""Finds who has corrected an alarm's readings, and why."""
+"""Finds who has corrected an alarm's readings and why, and whether its figures follow that."""
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from sqlalchemy import func, select
 
+from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.alarms import access
 from twinledger.mirror.alarms.answers import AlarmCorrection, Spell
-from twinledger.mirror.database import schema
+from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.values import origin_of
-from twinledger.mirror.episodes import corrections
-from twinledger.mirror.episodes.alarm_rows import Alarm
-from twinledger.mirror.episodes.pieces import END_US
-from twinledger.mirror.episodes.readings import Lookup
+from twinledger.mirror.episodes import corrections, terms
+from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
+from twinledger.mirror.episodes.pieces import END_US, hull
+from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.stores import private_store
+from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql.bindings import slots_of
 from twinledger.mirror.reading.view import View
@@ -28,16 +33,16 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
     """Returns the correction of an alarm whose figures the reader may have."""
     if not row.corrected_height:
         return None
-    before, spans = None, [] if row.start_us is None else [(row.start_us, row.end_us)]
+    before = None
     if row.recorded_start_us is not None:
-        spans.append(span := (row.recorded_start_us, row.recorded_end_us))
+        span = row.recorded_start_us, row.recorded_end_us
         figures = row.recorded_held_us or 0, row.recorded_peak
         is_sum = row.holds is not None and span[0] + figures[0] < (span[1] or 0)
         before = Spell(*span, *figures, unit=row.unit, confirmed=True, is_sum=is_sum)
-    from_us = min([row.from_us, *(it for it, _ in spans)])
-    to_us = max([row.to_us, *(it or END_US for _, it in spans)])
+        if span[1] and figures[0] < condition_of(view, row.rule, row.rule_version).duration_us:
+            before = replace(before, is_too_short=True)
     inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
-    wanted = corrections.periods(view, inputs, from_us, to_us)
+    wanted = corrections.periods(view, inputs, *_period(row))
 
     def up_to(height: int) -> list[tuple[Origin, str]]:
         past = replace(view, height=min(view.height, height))
@@ -52,6 +57,57 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
     origin, reason = max(earlier, key=lambda it: it[0].height)
     others = {name for it, _ in every for name in it.authors} - {*origin.authors}
     return AlarmCorrection(reason, origin, before, tuple(sorted(others)))
+
+
+def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:
+    """Returns whether an alarm's readings were corrected after its version was replaced.
+
+    The reader must be one who may have its figures.
+    """
+    if row.kind not in (Kind.EPISODE, Kind.TOTAL) or not (height := _replaced_height(view, row)):
+        return False
+    inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
+    if not is_private:
+        inputs = replace(inputs, sources=[replace(it, bound=None) for it in inputs.sources])
+    period = (0, block_time_us(view, height)) if row.kind == Kind.TOTAL else _period(row)
+    wanted, last = [Lookup(it, period[0], period[1] + 1, False) for it in inputs.series], []
+    with suppress_codes(*OLD_SAMPLES):  # a lake that is down must hold up no alarm
+        wanted = corrections.with_previous(view, inputs, *period)  # that may lengthen it
+    with suppress_codes(*OLD_SAMPLES):
+        last = corrections.newest(view, wanted, 1)
+    is_later = any(it.height > max(height, row.corrected_height) for it in last)
+    return is_later and not _is_tracked(view, row, is_private=is_private)
+
+
+def _replaced_height(view: View, row: Alarm) -> int:
+    """Returns the block that began the term after the last one of an alarm's version, or 0."""
+    query = select(func.count()).select_from(schema.rule_versions).filter_by(rule=row.rule)
+    if view.once((_replaced_height, row.rule), partial(view.scalar, query)) == 1:
+        return 0
+    load = partial(terms.terms_of, view, view.twin(row.twin_id))
+    height = 0
+    for term in reversed(view.once((terms.terms_of, row.twin_id), load).get(row.rule, [])):
+        if term.version == row.rule_version:
+            return height
+        height = term.since
+    return 0
+
+
+def _is_tracked(view: View, row: Alarm, *, is_private: bool) -> bool:
+    """Returns whether its store stays with its version, as when later ones read other series."""
+    key = {"twin_id": row.twin_id, "rule": row.rule, "rule_version": row.rule_version}
+    query = select(episode_schema.tracks.c.rule).filter_by(**key)
+    if not is_private:
+        return bool(view.row(query))
+    with private_store(view) as store:
+        return bool(store and store.execute(query).first())
+
+
+def _period(row: Alarm) -> tuple[int, int]:
+    """Returns the times that an alarm is about, with and without corrections."""
+    both = (row.start_us, row.end_us), (row.recorded_start_us, row.recorded_end_us)
+    spans = [(start, end or END_US) for start, end in both if start is not None]
+    return hull([(row.from_us, row.to_us), *spans])
 
 
 def _public(view: View, lookup: Lookup) -> Iterator[tuple[Origin, str]]:

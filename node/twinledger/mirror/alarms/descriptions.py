@@ -15,7 +15,7 @@ from twinledger.mirror.alarms.answers import (
     RaisedAlarm,
     Spell,
 )
-from twinledger.mirror.alarms.correctors import correction_of
+from twinledger.mirror.alarms.correctors import correction_of, is_outdated
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
@@ -67,6 +67,7 @@ def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
             holds=None if row.holds is None else bool(row.holds),
             episode=_episode(view, row),
             correction=correction_of(view, row, is_private=is_private),
+            is_outdated=is_outdated(view, row, is_private=is_private),
         )
         if row.kind == Kind.FAILURE and row.reason:
             alarm = replace(alarm, explanation=f"The rule {alarm.rule} failed: {row.reason}.")
@@ -83,6 +84,14 @@ def is_corrected_away(view: View, row: Alarm | None) -> bool:
         or spell.held_us < condition.duration_us
         or (spell.is_sum and not condition.in_total)
     )
+
+
+def reach_us(view: View, row: Alarm) -> int:
+    """Returns the latest time that an alarm is about, as far as the reader may know."""
+    if row.counted_us is None or not access.reads_figures(view, row):
+        return row.time_us
+    is_running = row.holds and not condition_of(view, row.rule, row.rule_version).has_samples
+    return max(row.time_us, view.visibility.time_us if is_running else row.counted_us)
 
 
 def _summed_up(alarm: RaisedAlarm) -> RaisedAlarm:
@@ -140,11 +149,14 @@ def _closing(view: View, twin_id: str, version: int | None) -> AlarmClosing | No
 def _episode(view: View, row: Alarm) -> Spell | None:
     if row.start_us is None:
         return None
-    held_us = row.held_us or 0
-    if row.holds and not condition_of(view, row.rule, row.rule_version).has_samples:
+    held_us, condition = row.held_us or 0, condition_of(view, row.rule, row.rule_version)
+    tail_us = max((row.end_us or view.visibility.time_us) - (row.counted_us or 0), 0)
+    is_too_short = held_us + tail_us < condition.duration_us
+    is_too_short &= bool(row.end_us or row.corrected_height)  # else the clock has opened it
+    if row.holds and not condition.has_samples:
         # A silence or a property needs no reading to go on. In whole minutes, pages stay still.
-        since_us = max(view.visibility.time_us - (row.counted_us or 0), 0)
-        held_us += since_us - since_us % MINUTE_US
+        held_us += tail_us - tail_us % MINUTE_US
     figures = held_us, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
     is_sum = row.start_us + (row.held_us or 0) < (row.counted_us or 0)
-    return Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed), is_sum=is_sum)
+    spell = Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
+    return replace(spell, is_sum=is_sum, is_too_short=is_too_short)

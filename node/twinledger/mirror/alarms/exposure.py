@@ -367,4 +367,4 @@ def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
         held_us = (it.counted_us if end_us == END_US else end_us) - start_us
         return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
     figures = it.peak, it.peak_us, subject.track.unit, it.gaps, it.gap_us, it.confirmed
-    return Spell(start_us, it.end_us, it.held_us, *figures)
+    return Spell(start_us, it.end_us, it.held_us, *figures, is_too_short=not it.may_last)

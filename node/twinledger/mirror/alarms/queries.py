@@ -6,10 +6,11 @@ from itertools import chain, islice
 from typing import Final
 
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.alarms import closing_times, coverage, descriptions
+from twinledger.mirror.alarms import access, closing_times, coverage, descriptions
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store, opened_stores
 from twinledger.mirror.alarms.listings import Entry, Key, Listing, listings_of, merged
+from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.reading import rules, warnings
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN
@@ -67,9 +68,12 @@ def _group(
     if count > 1:
         rows = (islice(it.entries(own, None, PAGE_MAX), PAGE_MAX) for it in listings[1:])
 
-        def rank(it: Entry) -> tuple[bool, int]:
-            time_us = it.key.time_us if it.row else newest.time_us
-            return not descriptions.is_corrected_away(view, it.row), time_us
+        def rank(it: Entry) -> tuple[bool, int, bool]:
+            if not it.row:
+                return True, newest.time_us, False
+            is_left = not descriptions.is_corrected_away(view, it.row)
+            holds = bool(it.row.holds) and access.reads_figures(view, it.row)
+            return is_left, descriptions.reach_us(view, it.row), holds
 
         last = max(chain([head], *rows), key=rank)
         latest = None if last is head else _alarm(view, last, None)
@@ -117,8 +121,8 @@ def closable(view: View, limit: int) -> tuple[list[tuple[str, str]], bool]:
 
 def may_close(view: View, twin_id: str, name: str) -> bool:
     """Returns whether the reader has the right to close alarms, if perhaps only with others."""
-    access = view.visibility.access(view.twin(twin_id))
-    return access.decide(view.reader, Permission.WRITE, f"{EVENTS}/{name}").allowed
+    rights = view.visibility.access(view.twin(twin_id))
+    return rights.decide(view.reader, Permission.WRITE, f"{EVENTS}/{name}").allowed
 
 
 def covered(view: View, alarm: RaisedAlarm) -> tuple[bool, int]:
@@ -136,7 +140,12 @@ def covered(view: View, alarm: RaisedAlarm) -> tuple[bool, int]:
     rows = (
         it.row for it in own if it.row and (alarm.is_private or it.key.version == alarm.version)
     )
-    return bool(own), sum(it.time_us > alarm.time_us for it in rows)
+    spell = alarm.episode
+    # The alarm of an earlier version can be dated later, within the same episode.
+    start_us, end_us = (spell.start_us, spell.end_us or END_US) if spell else (0, 0)
+    rule = (alarm.rule or "").partition("@")[0]
+    later = (it for it in rows if not (it.rule == rule and start_us <= it.from_us < end_us))
+    return bool(own), sum(it.time_us > alarm.time_us for it in later)
 
 
 def _resume(

@@ -1,6 +1,7 @@
 """An alarm's figures in words, for the command line, messages and the explorer alike."""
 
 from collections.abc import Callable
+from typing import Final
 
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.catalogue.steps import Step
@@ -8,6 +9,8 @@ from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.alarms.answers import RaisedAlarm, Spell
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
 from twinledger.proofs.wording import entries, phrases, units
+
+_OUTDATED: Final = "figures may be outdated"
 
 
 def length(span_us: int) -> str:
@@ -44,7 +47,7 @@ def figures(alarm: RaisedAlarm, moment: Callable[[int], str] = phrases.moment) -
 def status(alarm: RaisedAlarm) -> str:
     """Returns a few words on how it stands, such as `still holds, unconfirmed`; or nothing."""
     if alarm.verdict is Verdict.UNFOUNDED:
-        return "not borne out by the readings"
+        return "not borne out by the readings" + f", {_OUTDATED}" * alarm.is_outdated
     if alarm.state is AlarmState.RESOLVED:
         return "finished"
     if alarm.kind in (Kind.RECALL, Kind.UNSENT) or not alarm.rule:
@@ -56,9 +59,10 @@ def status(alarm: RaisedAlarm) -> str:
         "still holds": alarm.holds,
         "over": alarm.holds is False and spell,
         "in several spells": is_split,
-        "unconfirmed": spell and not (spell.confirmed or is_split),
-        "with gaps in the data": spell and spell.confirmed and spell.gaps,
+        "unconfirmed": spell and not (spell.confirmed or spell.is_too_short or is_split),
+        "with gaps in the data": spell and (spell.confirmed or spell.is_too_short) and spell.gaps,
         "corrected": alarm.correction,
+        _OUTDATED: alarm.is_outdated,
         "not checked against the readings": is_unchecked and not alarm.explanation,
     }
     return ", ".join(filter(remarks.get, remarks))
@@ -76,6 +80,12 @@ def correction(alarm: RaisedAlarm) -> str:
     text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
     others = phrases.names(it.other_authors)
     return f"{text} Other corrections of that period: {others}." if others else text
+
+
+def outdated(alarm: RaisedAlarm, episodes: str) -> str:
+    """Returns a sentence that points to a list of episodes, if it `is_outdated`; or nothing."""
+    text = "Its readings were corrected after the rule was replaced"
+    return f"{text}; {episodes} has the present figures." if alarm.is_outdated else ""
 
 
 def summary(alarm: RaisedAlarm) -> str:
@@ -109,7 +119,7 @@ def remarks(spell: Spell) -> str:
         return "only the part that was checked"
     parts = {
         "still holds": spell.end_us is None,
-        "unconfirmed": not spell.confirmed and spell.gaps,
+        "unconfirmed": not (spell.confirmed or spell.is_too_short) and spell.gaps,
         f"{phrases.plural(spell.gaps, 'gap')} in the data ({length(spell.gap_us)})": spell.gaps,
     }
     return ", ".join(filter(parts.get, parts))

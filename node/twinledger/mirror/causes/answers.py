@@ -79,6 +79,8 @@ class ExplainedFiring:
         related_id: The twin that it reached, if it is one part of an action on each related twin.
         notice: `rule-failed`, `rule-migrated` or `rule-unrelated`, if it only raised that event.
         fans_out: Whether it began an action on each related twin. The parts follow as firings.
+        left_to_mirror: Whether it failed only since the ledger could not tell a duration, and its
+            rule only raises alarms. A mirror judges those, so nothing was lost.
     """
 
     rule: str
@@ -103,3 +105,4 @@ class ExplainedFiring:
     related_id: str | None = None
     notice: str | None = None
     fans_out: bool = False
+    left_to_mirror: bool = False

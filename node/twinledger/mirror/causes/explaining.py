@@ -14,6 +14,7 @@ from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import from_message
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.causes import matching
 from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
 from twinledger.mirror.causes.matching import Match, Recorded
@@ -117,6 +118,7 @@ class _Transaction:
             related_id=row.related_id,
             notice=notice,
             fans_out=is_own and not row.failed and definition.fan_out is not None,
+            left_to_mirror=definition.only_raises and (row.detail or "").endswith(UNKNOWN_DURATION),
         )
 
     def _definition(self, row: Row[Any]) -> Definition:

@@ -4,20 +4,23 @@ A firing says something about the values that its rule read, so it is only for t
 all of them.
 """
 
+from collections import Counter
 from typing import Any, Final
 
 from sqlalchemy import Select, or_, select, tuple_
 
 from twinledger.ledger import names
+from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.causes import disclosure, explaining
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
-from twinledger.mirror.reading.rules import PAGE_MAX, require_rule
+from twinledger.mirror.reading.rules import PAGE_MAX, definitions, require_rule
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.view import View
+from twinledger.twins.rules.records import version_name
 
 _FIRINGS: Final = schema.firings.c
 _POSITION: Final = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)
@@ -112,4 +115,17 @@ def corrected_firing(view: View, twin_id: str, version: int = 1) -> ExplainedFir
 def _readable_firings(view: View) -> Select[Any]:
     return select(schema.firings).where(
         _FIRINGS.height <= view.height, disclosure.is_readable(view)
+    )
+
+
+def left_to_mirror(view: View, height: int) -> Counter[int]:
+    """Counts a block's firings that are `left_to_mirror`, by their transaction's index.
+
+    It ignores access rules, so use it only for transactions whose receipts the reader has.
+    """
+    query = select(_FIRINGS.transaction_index, _FIRINGS.rule, _FIRINGS.version)
+    query = query.where(_FIRINGS.height == height, _FIRINGS.detail.endswith(UNKNOWN_DURATION))
+    definition_of = definitions(view)
+    return Counter(
+        index for index, *rule in view.rows(query) if definition_of(version_name(*rule)).only_raises
     )

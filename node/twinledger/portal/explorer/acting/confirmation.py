@@ -18,7 +18,7 @@ from twinledger.client import OutcomeUnknown, TransactionReceipt
 from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import SIGNATURES_MISSING
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import advice, forms, wording
 from twinledger.portal.explorer.dialogs import Dialog
@@ -285,7 +285,11 @@ def _consequences(receipt: TransactionReceipt) -> None:
         else:
             reason = f"The node gives the reason {run.code or 'none'}. It stays open."
             elements.alarm(f"The changes of approval {run.number} could not be made.", reason)
-    failed = dict.fromkeys(each.rule for each in receipt.firings if each.failed)
+    # If such a rule does more than raise alarms, the result has a warning of its own.
+    unsure = [each for each in receipt.firings if each.detail.endswith(UNKNOWN_DURATION)]
+    for rule in dict.fromkeys(each.rule for each in unsure):
+        elements.note(f"The rule {rule} took no action. {wording.JUDGED}")
+    failed = dict.fromkeys(it.rule for it in receipt.firings if it.failed and it not in unsure)
     elements.warnings(f"The rule {each} failed afterwards." for each in failed)
 
 

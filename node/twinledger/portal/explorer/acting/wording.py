@@ -10,6 +10,7 @@ from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import operation_json, value_to_json
+from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.mirror.reading import details
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
@@ -23,6 +24,7 @@ from twinledger.twins.operations.exposure import path_of
 Item = TypeVar("Item")
 Vocabularies: TypeAlias = Mapping[str, Vocabulary]
 """The words of each twin's model, by the twin's id."""
+JUDGED: Final = "The ledger cannot tell the duration, so a mirror judges any alarm."
 _AT_ONCE: Final = 25
 _UNFOLDED_MAX: Final = 300
 _TWINS_MAX: Final = 200
@@ -212,6 +214,9 @@ def effects_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row]:
             label, text = _difference(each, models.get(twin_id, PLAIN))
             yield Row(f"{twin_id}: {label}", text)
     for firing in simulation.receipt.firings:
+        if firing.detail.endswith(UNKNOWN_DURATION):
+            yield Row(f"The rule {firing.rule} would take no action on {firing.twin_id}. {JUDGED}")
+            continue
         outcome = "fail" if firing.failed else "act"
         yield Row(f"The rule {firing.rule} would {outcome} on {firing.twin_id}.")
 

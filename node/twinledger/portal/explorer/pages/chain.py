@@ -1,5 +1,6 @@
 """Blocks and transactions."""
 
+from collections import Counter
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -85,8 +86,9 @@ async def show_block(visit: Visit) -> None:
             with wide, elements.card():
                 elements.empty("Its transactions are not shown.", error.message)
             return
+        judged = await visit.ask(causes.left_to_mirror, height)
         with wide:
-            _transactions(visit, block, page)
+            _transactions(visit, block, page, judged)
 
 
 def signatures_text(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) -> str:
@@ -114,7 +116,9 @@ def _certificate(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) 
             elements.facts({label: each.hex() for label, each in hashes.items()}, "hash")
 
 
-def _transactions(visit: Visit, block: BlockSummary, page: Page[Transaction]) -> None:
+def _transactions(
+    visit: Visit, block: BlockSummary, page: Page[Transaction], judged: Counter[int]
+) -> None:
     with elements.card(plural(block.transactions or 0, "transaction")):
         if not page.items:
             reason = "The nodes make such a block when they choose a leader or change their set."
@@ -122,7 +126,7 @@ def _transactions(visit: Visit, block: BlockSummary, page: Page[Transaction]) ->
         for each in page.items:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
-                    _listed(each)
+                    _listed(each, judged[each.index])
                 if each.outcome in _NO_EFFECT:
                     elements.badge(_NO_EFFECT[each.outcome], "attention")
                 if each.outcome is not Outcome.NOT_CONSUMED:
@@ -130,7 +134,7 @@ def _transactions(visit: Visit, block: BlockSummary, page: Page[Transaction]) ->
     sentences.more(visit, page.next, "More", "First page")
 
 
-def _listed(transaction: Transaction) -> None:
+def _listed(transaction: Transaction, judged: int) -> None:
     if transaction.outcome is Outcome.NOT_CONSUMED:  # its signatures may be forged
         elements.text("An entry whose author and content are not proven", "quiet")
         return
@@ -143,7 +147,9 @@ def _listed(transaction: Transaction) -> None:
     kinds = [event.kind for event in transaction.events]
     if fired := kinds.count(EventKind.RULE_FIRED):
         elements.note(f"Rules fired {plural(fired, 'time')}.")
-    if failed := kinds.count(EventKind.RULE_FAILED):
+    if judged := min(judged, kinds.count(EventKind.RULE_FAILED)):
+        elements.note(f"Rules left an alarm to the mirror {plural(judged, 'time')}.")
+    if failed := kinds.count(EventKind.RULE_FAILED) - judged:
         elements.note(f"Rules failed {plural(failed, 'time')}.").classes("attention")
 
 

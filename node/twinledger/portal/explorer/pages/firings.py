@@ -64,8 +64,7 @@ def entry(explained: Listed, *, with_cause: bool = True) -> None:
         with elements.line(classes="grows"):
             with elements.line():
                 elements.rule_link(f"{firing.rule}@{firing.version}", "name")
-                verb = "gave notice" if firing.notice else "failed" if firing.failed else "fired"
-                elements.text(f" {verb} for ")
+                elements.text(f" {'gave notice' if firing.notice else _verb(firing)} for ")
                 elements.twin_link(firing.twin_id, retired=firing.twin_id in explained.retired)
                 if firing.related_id:
                     elements.text(", on the related twin ")
@@ -81,6 +80,12 @@ def entry(explained: Listed, *, with_cause: bool = True) -> None:
                 _outcome(explained)
                 if with_cause:
                     _cause(firing, linked=explained.cause_is_readable)
+
+
+def _verb(firing: ExplainedFiring) -> str:
+    if firing.left_to_mirror:
+        return "left the alarm to the mirror"
+    return "failed" if firing.failed else "fired"
 
 
 def _row(label: str) -> Tag:
@@ -135,6 +140,9 @@ def _input(read: RuleInput, model: Vocabulary, edition: int) -> None:
 
 def _outcome(explained: Listed) -> None:
     firing = explained.firing
+    if firing.left_to_mirror:
+        _row("Did").write("nothing: the ledger could not tell the duration, so a mirror judges it")
+        return
     if firing.failed:
         with _row("Failed"):
             detail = firing.detail.rstrip(".") or "only admins and auditors see the particulars"
@@ -213,5 +221,6 @@ def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -
         guards = version.kind == "require"
         elements.text("only rejects" if guards else "no firing yet", "quiet")
         return
-    with elements.text(*(("failed ", "attention") if firing.failed else ("fired ", ""))):
+    is_trouble = firing.failed and not firing.left_to_mirror
+    with elements.text(f"{_verb(firing)} ", "attention" * is_trouble):
         visit.age(firing.time_us)

@@ -174,12 +174,13 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             correction = listed.corrections.get((alarm.twin_id, alarm.version))
             if correction := alarm_sentences.correction(alarm) or correction:
                 elements.line(correction, "note attention")
+            if outdated := alarm_sentences.outdated(alarm, "the link “episodes”"):
+                elements.line(outdated, "note attention")
             if alarm.closing:
                 _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
             elif alarm.state is AlarmState.OPEN:
-                _means_to_close(
-                    visit, replace(group.newest, time_us=alarm.time_us, holds=alarm.holds), listed
-                )
+                seen = replace(group.newest, time_us=alarm.time_us, episode=alarm.episode)
+                _means_to_close(visit, replace(seen, holds=alarm.holds), listed)
         if group.count > 1:
             rule = visit.parameter("rule") if names_twin else ""
             parameters = {"twin": alarm.twin_id, "name": alarm.name, "rule": rule}
@@ -228,7 +229,7 @@ def _source(group: AlarmGroup) -> None:
             elements.block_link(origin.height).classes("subtle")
         else:
             elements.text("from private readings" if alarm.is_private else "from the readings")
-        if alarm.rule and (alarm.episode or alarm.correction):
+        if alarm.rule and (alarm.episode or alarm.correction or alarm.is_outdated):
             elements.text(", ")
             elements.link("episodes", episodes.address(alarm.rule, alarm.twin_id))
         if alarm.rule and not alarm.firings and alarm.explanation:
