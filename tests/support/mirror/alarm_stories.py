@@ -19,8 +19,8 @@ _VALUES = (4.0, 4.0, 7.0, None, 9.0, 10.0, 12.0, 14.0)
 
 
 class Story(NamedTuple):
-    """Its steps are `(tick, "send", series, samples)`, `(tick, "change", series, minute, old, new)`
-    and `(tick, "close")`."""
+    """A step is `(tick, "send", series, samples)`, `(tick, "change", series, minute, old, new)`,
+    `(tick, "close")` or `(tick, action, version)` with "adopt", "disable" or "accept"."""
 
     condition: str
     steps: list
@@ -52,22 +52,44 @@ def story_of(seed, condition, *, closes=False):
     return Story(condition, steps)
 
 
+def with_terms(story, seed):
+    """Returns a story whose rule is also replaced, disabled and accepted again."""
+    chance, steps, version, is_on = random.Random(seed), [], 1, True
+    for tick in sorted(chance.sample(TICKS, 3)):
+        action = chance.choice(["adopt", "disable" if is_on else "accept"])
+        version, is_on = version + (action == "adopt"), action != "disable"
+        steps.append((tick + 1, action, version))
+    return story._replace(steps=sorted(story.steps + steps, key=lambda it: it[0]))
+
+
 def play(box, stories, work):
     """Plays stories by their twins' ids. The mirror can `work` before and after each tick."""
     for twin_id, story in stories.items():
         box.run(op.create_twin(twin_id, model=MODEL))
         for name in ("heat", "limit") if box.is_private else ():
             box.slot(name, twin_id)
-        rule = f"when {story.condition} then raise warm"
-        box.adopt(rule, name=twin_id, scope=f'twin "{twin_id}"')
+        _change_rule(box, twin_id, story, "adopt", 1)
     box.settle()
     for tick in sorted({LAST, *(it[0] for story in stories.values() for it in story.steps)}):
         box.append(time_us=at(FIRST + tick))
         work()
         for twin_id, story in stories.items():
             for step in (it for it in story.steps if it[0] == tick):
-                _do(box, twin_id, *step[1:])
+                if step[1] in ("adopt", "disable", "accept"):
+                    _change_rule(box, twin_id, story, *step[1:])
+                else:
+                    _do(box, twin_id, *step[1:])
         work()
+
+
+def _change_rule(box, twin_id, story, action, version):
+    if action == "adopt":
+        rule = f"when {story.condition} then raise warm({version})"
+        box.adopt(rule, version, twin_id, f'twin "{twin_id}"')
+    elif action == "accept":
+        box.run(op.accept_rule(f"utility/{twin_id}", version))
+    else:
+        box.run(op.disable_rule(f"utility/{twin_id}"))
 
 
 def _do(box, twin_id, kind, series=None, *rest):
@@ -95,7 +117,7 @@ class Listed(NamedTuple):
 def listed(box, stories):
     """Returns the open and closed alarms of each story."""
     query = """SELECT * FROM episode_alarms WHERE state IN ('open', 'closed')
-        AND verdict != 'unfounded' AND name = 'warm' ORDER BY from_us"""
+        AND verdict != 'unfounded' AND name = 'warm' ORDER BY rule_version, from_us"""
     times_us = dict(box.rows("SELECT height, time_us FROM blocks WHERE height > 0"))
     result = {it: [] for it in stories}
     for it in map(Alarm._make, box.stored(query)):

@@ -74,5 +74,5 @@ def sees_private(view: View, row: Alarm) -> bool:
     return (
         reads_inputs(view, row.twin_id, inputs)
         and any(it.bound for it in inputs.sources)
-        and not any(row.basis_us < to_us and from_us < row.to_us for from_us, to_us, _ in lost)
+        and not any(row.rests_on(from_us, to_us) for from_us, to_us, _ in lost)
     )

@@ -12,6 +12,7 @@ from sqlalchemy import Connection
 
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.series.past_values import version_before
@@ -69,8 +70,8 @@ class Alarm(NamedTuple):
         version: The twin's version at its newest firing, or else when it arose, at `height`. A
             closing must reach this version, and must not have been decided before `known_us`.
         time_us: The time of its newest firing's cause, or else the end of the rule's duration.
-        from_us: With `to_us`, the sample time that it is about. No private sample before
-            `basis_us` has a part in it.
+        from_us: With `to_us`, the sample time that it is about. Its figures can reach further.
+            No private sample before `basis_us` has a part in it.
         holds: Whether its condition still holds; None if that is not known.
         corrected_height: The correction behind its figures, or 0. Then the `recorded_` figures
             are those without corrections; None if there was no episode.
@@ -125,6 +126,12 @@ class Alarm(NamedTuple):
     peak_height: int = 0
     sequence: int = 0
     opened_sequence: int = 0
+
+    def rests_on(self, from_us: int, to_us: int) -> bool:
+        """Returns whether the samples of a period may have a part in it, or in its figures."""
+        spans = (self.start_us, self.end_us), (self.recorded_start_us, self.recorded_end_us)
+        ends = (END_US if end is None else end + 1 for start, end in spans if start is not None)
+        return self.basis_us < to_us and from_us < max([self.to_us, *ends])
 
 
 def _news(alarm: Alarm) -> object:

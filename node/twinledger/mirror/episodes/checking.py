@@ -90,8 +90,8 @@ def _is_sound(view: View, track: Track) -> bool:
     inputs = track.inputs = inputs_of_track(view, track)
     if track.until_height:
         inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
-    known = {**json.loads(track.sources), "past": ""}
-    if inputs.condition.has_clock or signature(inputs) | {"past": ""} != known:
+    known = json.loads(track.sources)
+    if inputs.condition.has_clock or "last" in known or known | signature(inputs) != known:
         return True
     return all(_has_its_episodes(view, Layer(view.connection, track, it)) for it in track.layers)
 

@@ -34,6 +34,15 @@ def periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup
     return [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
 
 
+def of_track(view: View, track: Track, from_us: int, to_us: int) -> list[Lookup]:
+    """Returns the same for a renewal, and notes in the track if the lake is down."""
+    if not track.inputs.condition.is_simple:
+        with suppress_codes(*OLD_SAMPLES):
+            return with_previous(view, track.inputs, from_us, to_us)
+        track.lacks_samples = True
+    return [Lookup(it, from_us, to_us + 1, False) for it in track.inputs.series]
+
+
 def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup]:
     """Returns, for each series, a period with its end and with the sample before it."""
     earlier = nearest(view, [Lookup(it, 0, from_us, False) for it in inputs.series], -1)
@@ -43,8 +52,24 @@ def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[
 
 def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
     """Returns the last corrections in some periods, the newest first."""
-    select = "SELECT height, min(time_us), max(time_us) + 1"
-    order, result = f"ORDER BY 1 DESC, 2 LIMIT {count}", []
+    every = _listed(view, wanted, f"ORDER BY 1 DESC, 2 LIMIT {count}")
+    return sorted(every, key=lambda it: -it.height)[:count]
+
+
+def end_after(view: View, inputs: Inputs, from_us: int, to_us: int, count: int) -> int:
+    """Returns a period's end, or an earlier one that leaves it only `count` corrections.
+
+    It keeps at least an hour, however many that has.
+    """
+    if to_us - from_us <= HOUR_US:
+        return to_us
+    wanted = [Lookup(it, from_us + HOUR_US, to_us, False) for it in inputs.series]
+    starts = sorted(it.from_us for it in _listed(view, wanted, f"ORDER BY 2 LIMIT {count + 1}"))
+    return starts[count] if len(starts) > count else to_us
+
+
+def _listed(view: View, wanted: list[Lookup], order: str) -> list[Correction]:
+    select, result = "SELECT height, min(time_us), max(time_us) + 1", []
     for source, from_us, to_us, *_ in wanted:
         query = f"""{select} FROM corrections WHERE twin_id = ? AND series = ?
             AND time_us >= ? AND time_us < ? AND height <= ? GROUP BY height, hour_us {order}"""
@@ -55,7 +80,7 @@ def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
             rows += view.lake.rows_of_files(f"""{select} FROM {table} WHERE target_slot IS NOT NULL
                 GROUP BY height, time_us // {HOUR_US} {order}""")
         result += [Correction._make((*it, source)) for it in rows]
-    return sorted(result, key=lambda it: -it.height)[:count]
+    return result
 
 
 def last_height(view: View, track: Track, from_us: int, to_us: int) -> int:
@@ -63,5 +88,5 @@ def last_height(view: View, track: Track, from_us: int, to_us: int) -> int:
     if not track.is_corrected:
         return 0
     view = track.in_term(view)
-    last = newest(view, periods(view, track.inputs, from_us, to_us), 1)
+    last = newest(view, of_track(view, track, from_us, to_us), 1)
     return last[0].height if last else 0

@@ -7,12 +7,11 @@ from operator import attrgetter
 from typing import Any, Final
 
 from twinledger.mirror.episodes import corrections, lookups
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable
 from twinledger.mirror.episodes.matches import Period
-from twinledger.mirror.episodes.past import Past
+from twinledger.mirror.episodes.past import CUT, Past
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
 from twinledger.mirror.episodes.removals import Removal
-from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 
@@ -47,14 +46,16 @@ def with_figures(
         holds=_holds(period.layer, current),
         **figures,
     )
-    if not track.is_corrected or track.awaits_layer(*span):
+    if not track.is_corrected or track.lacks_samples or track.awaits_layer(*span):
         return alarm
     if _is_same(current, before):
         return corrected(alarm, 0, None)
     ends, first = hull([it.span for it in both]), removal.height if removal else 0
     look = partial(_changed_height, Past(period.table, track), span, ends, first)
     height = track.cached((span, ends, first, alarm.peak), look)
-    # A reading that let it return has done so for good.
+    if track.lacks_samples:
+        return alarm
+    # Once a reading has made the alarm return, correcting that reading does not close it.
     alarm = alarm._replace(peak_height=max(it.peak_height for it in both))
     if removal and track.inputs.condition.in_total:  # further spells count once they reach it
         alarm = alarm._replace(last_height=0, peak_height=removal.episode.peak_height)
@@ -77,12 +78,14 @@ def _recorded(period: Period, span: tuple[int, int], current: Episode | None) ->
         )
 
     height = track.cached((span, _recorded), last_height)
-    corrected_us = block_time_us(view, height)
-    if height < current.heard_height and corrected_us < current.start_us:
-        return current  # it has begun only after them
-    if parts and parts[-1].to_us > max(corrected_us, span[1]):
-        with (past := Past(period.table, track)).reading():
-            parts[-1] = past.ended(parts[-1], max(past.horizon_us(height), span[1]))
+    if not height:
+        return current
+    with (past := Past(period.table, track)).reading():
+        horizon_us = track.cached(height, partial(past.horizon_us, height))
+        if height < current.heard_height and horizon_us <= current.start_us:
+            return current  # it has begun only after them
+        if parts:
+            parts[-1] = past.ended(parts[-1], max(horizon_us, span[1]))
     return _as_read(track, lookups.summed(parts))
 
 
@@ -91,7 +94,7 @@ def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], fi
 
     So one that is harmless or was taken back is not blamed. In doubt it is a later one.
     """
-    wanted = corrections.periods(past.view, past.track.inputs, *ends)
+    wanted = corrections.of_track(past.view, past.track, *ends)
     heights = [it.height for it in corrections.newest(past.view, wanted, 2)]
     result = max(heights, default=0)
     if len(heights) > 1:
@@ -110,19 +113,22 @@ def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], fi
     return result
 
 
-def worsened(period: Period, alarm: Alarm) -> Alarm:
+def worsened(table: AlarmTable, track: Track, alarm: Alarm) -> Alarm:
     """Lets an alarm return if corrections since its closing have lengthened or worsened it."""
-    view, track = period.table.view, period.track
+    view = table.view
     if not track.is_corrected:
         return alarm
     span = (0, END_US) if track.inputs.condition.in_total else (alarm.from_us, alarm.to_us)
     seen = [
         (height if seen_us is None else min(height, lookups.height_at(view, seen_us)), version)
-        for version, height, _, seen_us in period.table.closings(alarm)
+        for version, height, _, seen_us in table.closings(alarm)
     ]
     if not seen or (alarm.state, alarm.closed_version) == (AlarmState.OPEN, max(seen)[1]):
         return alarm
-    look = partial(_worsened_height, Past(period.table, track), span, max(seen)[0])
+    last = partial(corrections.last_height, view, track, 0, END_US)
+    if track.cached(worsened, last) <= max(seen)[0]:
+        return alarm
+    look = partial(_worsened_height, Past(table, track), span, max(seen)[0])
     return alarm._replace(peak_height=max(alarm.peak_height, track.cached((span, max(seen)), look)))
 
 
@@ -148,6 +154,8 @@ def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int
 def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:
     """Returns an alarm with the block of its last correction, and its earlier figures."""
     start_us, end_us, held_us, peak = _COMPARED(before) if before else (None,) * 4
+    if before and before.reason == CUT:
+        end_us = before.counted_us
     alarm = alarm._replace(recorded_start_us=start_us, recorded_end_us=end_us)
     return alarm._replace(corrected_height=height, recorded_held_us=held_us, recorded_peak=peak)
 
@@ -157,8 +165,10 @@ def _is_same(one: Episode | None, other: Episode | None) -> bool:
 
 
 def _as_read(track: Track, it: Episode | None) -> Episode | None:
-    """The end of its rule cuts an episode off, and says nothing about its last value."""
-    if not (it and track.inputs.condition.has_samples and it.end_us == track.inputs.end_us):
+    """Counts an episode that is cut off only up to its last reading, like one without an end."""
+    if not (it and track.inputs.condition.has_samples):
+        return it
+    if it.reason != CUT and it.end_us != track.inputs.end_us:
         return it
     tail_us = it.counted_us - it.moment_us
     if it.gaps and GAP_US < tail_us <= it.gap_us:

@@ -19,7 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import news, readings, renewals, scans, troubles
-from twinledger.mirror.episodes.alarm_rows import AlarmState, AlarmTable
+from twinledger.mirror.episodes.alarm_rows import AlarmTable
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.sources import block_time_us
@@ -72,6 +72,8 @@ class Keeper:
         self._owes_turn = False
         self._raised: set[Track] = set()
         self._timed: set[Track] = set()
+        self._unrenewed: dict[Track, int] = {}
+        """When to repeat the renewals that have needed a lake that was down."""
 
     def step(self, view: View, clock_us: int, heard_us: int = 0) -> bool:
         """Does some work, and returns whether there is more.
@@ -158,7 +160,7 @@ class Keeper:
         for track in roster:  # it has lost its timer
             track.idle_wake_us = min(head.time_us, view.visibility.time_us)
         self.head, self._checked, self._alarms_us = head, Head(view.height), 0
-        self._raised, self._timed = set(), set()
+        self._raised, self._timed, self._unrenewed = set(), set(), {}
         return roster
 
     def _check_twins(self, view: View, roster: Roster) -> None:
@@ -264,7 +266,7 @@ class Keeper:
         if is_first and not self._is_private:
             step.failures = troubles.failures_in(step.view, 0)
         troubles.note_failures(table, step.failures)
-        self._settle(table, step.closed, self._renew(table, step, roster))
+        self._settle(table, roster, step.closed, self._renew(table, step, roster))
         bulk.upsert(
             store, episode_schema.tracks, [it.row() for it in roster.changed if it in roster]
         )
@@ -277,7 +279,8 @@ class Keeper:
 
     def _renew(self, table: AlarmTable, step: _Step, roster: Roster) -> list[Track]:
         """Stores a step's pieces, renews their alarms, and returns the tracks of those."""
-        every = defaultdict[Track, list[scans.Scan]](list, {it: [] for it in self._raised})
+        due = {it for it, time_us in self._unrenewed.items() if time_us <= table.now_us}
+        every = defaultdict[Track, list[scans.Scan]](list, {it: [] for it in self._raised | due})
         for scan in step.scanned:
             every[scan.track].append(scan)
         raised, self._raised, spent_s = self._raised, set(), 0.0
@@ -292,29 +295,37 @@ class Keeper:
                 self._raised |= raised & {track}
                 track.has_events = True
                 continue
+            if track in due:
+                periods += track.take_unrenewed()
+                del self._unrenewed[track]
             judged_version, began_s = track.judged_version, time.monotonic()
             track.has_events = renewals.update(table, track, periods)
             spent_s += (time.monotonic() - began_s) * track.is_corrected
             if track.has_events:
                 self._raised.add(track)
-            if track.judged_version != judged_version:
+            if track.judged_version != judged_version or track in due:
                 roster.changed.add(track)
             for period in () if all(it.is_plain for it in own) else periods:
                 troubles.note_stretches(table, track, *period)
         return [it for it in every if it in roster]
 
-    def _settle(self, table: AlarmTable, closed: set[str], scanned: list[Track]) -> None:
+    def _settle(
+        self, table: AlarmTable, roster: Roster, closed: set[str], scanned: list[Track]
+    ) -> None:
         """Applies debts and new closings, and opens the alarms whose time has come."""
         for track in scanned:
             troubles.note_debt(table, track)
         for twin_id in closed:
-            states = AlarmState.OPEN, AlarmState.UNFOUNDED
-            rows = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id)
-            table.save(rows, rows)
+            renewals.apply_closings(table, twin_id, own := roster.tracks.get(twin_id, {}))
+            scanned += own.values()
+        for track in (it for it in scanned if it.unrenewed):
+            self._unrenewed.setdefault(track, table.now_us + MINUTE_US)
+            roster.changed.add(track)
+        self._unrenewed = {it: due_us for it, due_us in self._unrenewed.items() if it in roster}
         rows = table.select(f"wake_us <= ? ORDER BY wake_us LIMIT {_ALARMS_AT_ONCE}", table.now_us)
         table.save(rows, rows)
         ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")
-        self._alarms_us = END_US if wake_us is None else wake_us
+        self._alarms_us = min([END_US if wake_us is None else wake_us, *self._unrenewed.values()])
 
 
 def _splice(store: Connection, scan: scans.Scan) -> tuple[int, int]:

@@ -109,7 +109,9 @@ class Period:
         """Returns whether a corrected episode of earlier readings has or had a part in the term."""
         track, it = self.track, match.anchor
         recorded = None if match.removal else lookups.summed(within(self.recorded, *it.span))
-        if recorded and (recorded.height >= track.since_height or recorded.held_us < it.held_us):
+        if recorded and recorded.height >= track.since_height:
+            return True
+        if recorded and (recorded.held_us < it.held_us or recorded.score < it.score):
             return True
         return self.made_height(match) >= track.since_height
 
@@ -164,10 +166,9 @@ class Period:
             return False
         look = partial(corrections.last_height, self.table.view, self.track, *recorded.span)
         height = self.track.cached(recorded.span, look)
-        return bool(height) and self._horizon_us(height) < from_us
-
-    def _horizon_us(self, height: int) -> int:
-        return block_time_us(self.table.view, height) + SAMPLE_LEAD_US_MAX + 1
+        return (
+            bool(height) and block_time_us(self.table.view, height) + SAMPLE_LEAD_US_MAX < from_us
+        )
 
     def _held(self, stretches: list[Episode]) -> list[Episode]:
         held = (it for it in stretches if it.state == State.HELD)
@@ -207,8 +208,7 @@ class Period:
         track, layers = self.track, (self.current, self.recorded)
         key = span, *(sum(it.lasted for it in each) for each in layers)
         search = track.cached(key, partial(removals.find, self._past, span, *layers))
-        for _, height in search.removals:
-            track.awaited_us = max(track.awaited_us, self._horizon_us(height))
+        track.awaited_us = max(track.awaited_us, search.awaited_us)
         return search
 
     def _join(self, firing: Firing) -> list[tuple[int, int]]:
@@ -216,7 +216,7 @@ class Period:
         span = span_of(self.track, firing)
         match = self._match_of(firing, self.near(*span, firing.time_us))
         spans = [] if match and firing.time_us <= match.anchor.to_us else [span]
-        if match is None and self.track.is_corrected:
+        if match is None and self.track.is_corrected and not self.track.lacks_samples:
             every = removals.behind(self._past, span, firing.height)
             causes = (it.span for it in every if it.start_us <= firing.time_us or self._leads(it))
             cause, is_sure = self.track.cached(

@@ -28,6 +28,8 @@ CORRECTIONS_MAX = 500
 SCANS_MAX = 50
 READINGS_MAX = 20_000
 """The three limits of one `Past`."""
+CUT: Final = "cut"
+"""The `reason` of an episode that ends only because nothing more was known of it."""
 _NEAREST: Final = 20
 _WIDENING: Final = 8
 
@@ -37,11 +39,11 @@ class Past:
 
     Attributes:
         is_complete: False once it has met a limit, or a lake that is down.
-        has_corrections: False if the corrections were too many to list.
+        lists_all: False if the corrections were too many to list.
     """
 
     def __init__(self, table: AlarmTable, track: Track) -> None:
-        self.is_complete = self.has_corrections = True
+        self.is_complete = self.lists_all = True
         self.table, self.track, self.view = table, track, track.in_term(table.view)
         self.condition = track.inputs.condition
         self._readings = READINGS_MAX
@@ -56,14 +58,14 @@ class Past:
         except LedgerError as error:
             if error.code not in readings.OLD_SAMPLES:
                 raise
-            self.is_complete = False
+            self.is_complete, self.track.lacks_samples = False, True
 
     def corrections(self, from_us: int, to_us: int) -> list[Correction]:
         """Returns those that bear on a period, each up to its series' next value, newest first."""
         wanted = corrections.with_previous(self.view, self.track.inputs, from_us, to_us)
         every = corrections.newest(self.view, wanted, CORRECTIONS_MAX + 1)
         if len(every) > CORRECTIONS_MAX:
-            self.is_complete = self.has_corrections = False
+            self.is_complete = self.lists_all = False
             return []
         wanted = [Lookup(it.source, it.to_us, END_US, False) for it in every]
         later = nearest(self.view, wanted, _NEAREST)
@@ -124,16 +126,18 @@ class Past:
             if not any(
                 0 < it.start_us <= first_us or it.to_us == last_us < until_us for it in known
             ):
-                return [it for it in every if it.state == State.HELD]
+                held = (it for it in every if it.state == State.HELD)
+                return [it._replace(reason=CUT) if it.end_us == until_us else it for it in held]
             margin_us *= _WIDENING
 
     def ended(self, it: Episode, end_us: int, height: int = 1) -> Episode:
         """Cuts off an episode that lacks the corrections from a block on."""
         if it.to_us <= end_us:
             return it
+        if scanned := self.before(height, it.start_us + 1, end_us, end_us):
+            return scanned[-1]
         cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
-        scanned = self.before(height, it.start_us + 1, end_us, end_us)
-        return scanned[-1] if scanned else cut
+        return cut._replace(moment_us=min(it.moment_us, end_us), reason=CUT)
 
     def _scan(self, from_us: int, to_us: int, height: int) -> list[Episode]:
         track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height)
@@ -154,11 +158,26 @@ class Past:
         return []
 
     def horizon_us(self, height: int) -> int:
-        """Returns the end of the sample time of which anything was known before a block."""
-        return max(self._held_until_us(height, *it) for it in [(0, 0), *self._last(height)]) + 1
+        """Returns where the episodes that were known before a block end at the latest.
+
+        The last value holds only for as long as an alarm needs. Readings that come after the
+        correction with later times are then no part of what it has removed.
+        """
+        condition, inputs, last = self.condition, self.track.inputs, self._last(height)
+        end_us = max(self._held_until_us(height, *it) for it in [(0, 0), *last])
+        # The first value of a property applies to imported history too.
+        last = [it for it in last if it != (inputs.created_us, inputs.created_height)]
+        if last and not condition.has_clock:
+            time_us, heard_height = max(last)
+            if heard_height < self.track.since_height:
+                time_us = max(time_us, block_time_us(self.view, self.track.since_height))
+            end_us = min(end_us, time_us + max(condition.duration_us, condition.rule.dead_time_us))
+        return end_us + 1
 
     def known_us(self, it: Episode, height: int) -> int:
         """Returns how long an episode was known to be before a block; below 0 if it was unknown."""
+        if it.start_us >= self.horizon_us(height):
+            return -1
         first = it.start_us, 0 if self.condition.silent else it.first_height
         last = [each for each in self._last(height) if each[0] >= it.start_us]
         if first[1] >= height:

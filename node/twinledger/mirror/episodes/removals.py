@@ -7,7 +7,7 @@ blocks, whenever a mirror reads them, and late readings refute it as they do any
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 from twinledger.ledger.limits import MINUTE_US
@@ -38,11 +38,13 @@ class Search:
         shortened: The recorded episodes that are still alarms in a part. That one stands for the
             parts which a correction of several hours leaves on its way.
         is_complete: If not, the alarms that are stored must stay.
+        awaited_us: A new reading before this time may change the result.
     """
 
     removals: list[Removal] = field(default_factory=list)
     shortened: list[Episode] = field(default_factory=list)
     is_complete: bool = True
+    awaited_us: int = 0
 
 
 def find(
@@ -54,7 +56,11 @@ def find(
         return result
     with past.reading():
         result = _total(past) if is_total else _episodes(past, span, taken, recorded)
-    if not (past.has_corrections if is_total else past.is_complete):
+        if result.removals:
+            result.awaited_us = past.horizon_us(max(it.height for it in result.removals))
+    if past.track.lacks_samples:
+        return Search(is_complete=False)
+    if not (past.lists_all if is_total else past.is_complete):
         rest = (Removal(it, past.view.height + 1) for it in recorded if it.lasted)
         result.removals = _apart(taken, [*result.removals, *rest])
     result.is_complete = past.is_complete
@@ -69,19 +75,32 @@ def behind(past: Past, span: tuple[int, int], height: int) -> Iterator[Episode]:
 
 
 def _total(past: Past) -> Search:
-    duration_us, totals = past.condition.duration_us, list[Removal]()
+    """The removal has the last block before which it was reached, and its longest figures."""
+    duration_us, candidates = past.condition.duration_us, []
     for height, held in past.undo(0, END_US):
         latest_us = block_time_us(past.view, height) + SAMPLE_LEAD_US_MAX
-        if sum(max(min(it.to_us, latest_us) - it.start_us, 0) for it in held) < duration_us:
-            continue
-        if sum(max(past.known_us(it, height), 0) for it in held) >= duration_us:
-            *rest, last = within(held, 0, horizon_us := past.horizon_us(height))
-            total = lookups.summed([*rest, past.ended(last, horizon_us, height)]) or last
-            totals.append(Removal(total._replace(lasted=True), height))
-    if not totals:
+        at_most_us = sum(max(min(it.to_us, latest_us) - it.start_us, 0) for it in held)
+        if at_most_us >= duration_us:
+            candidates.append((at_most_us, height, held))
+    totals = ((height, _total_before(past, height, held)) for _, height, held in candidates)
+    last_height, longest = next((it for it in totals if it[1]), (0, None))
+    if longest is None:
         return Search()
-    longest = max((it for it, _ in reversed(totals)), key=attrgetter("held_us"))
-    return Search([Removal(longest, totals[0].height)])
+    for at_most_us, height, held in sorted(candidates, key=itemgetter(0), reverse=True):
+        if at_most_us < longest.held_us:
+            break
+        total = _total_before(past, height, held)
+        longest = total if total and total.held_us >= longest.held_us else longest
+    return Search([Removal(longest, last_height)])
+
+
+def _total_before(past: Past, height: int, held: list[Episode]) -> Episode | None:
+    """Returns the sum of some episodes, if enough of them was known before a block."""
+    if sum(max(past.known_us(it, height), 0) for it in held) < past.condition.duration_us:
+        return None
+    *rest, last = within(held, 0, horizon_us := past.horizon_us(height))
+    total = lookups.summed([*rest, past.ended(last, horizon_us, height)]) or last
+    return total._replace(lasted=True)
 
 
 def _episodes(

@@ -5,7 +5,7 @@ certain: otherwise it stays open, as not checked.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from operator import attrgetter
 from typing import Final
@@ -24,11 +24,14 @@ from twinledger.twins.rules.records import split_version_name, version_name
 
 EVENTS_MAX: Final = 1_000
 """The new events of one track that one step takes."""
+_CORRECTED_EVENTS_MAX: Final = 20
+"""The same if it is corrected, since each may have samples read."""
 
 
 def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> bool:
     """Renews the alarms of some periods and of new events. Returns whether more events wait."""
-    condition, events = track.inputs.condition, new_events(table, track, EVENTS_MAX)
+    count = min(EVENTS_MAX, _CORRECTED_EVENTS_MAX) if track.is_corrected else EVENTS_MAX
+    condition, events = track.inputs.condition, new_events(table, track, count)
     own, others = defaultdict[str, list[Firing]](list), []
     for it in events:
         is_own = it.author == version_name(track.rule, track.rule_version)
@@ -55,7 +58,23 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
         for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
             new = [it for span, it in spans if from_us <= span[0] < to_us]
             _renew(Period(table, track, name, (from_us, min(to_us, END_US)), new))
-    return len(events) == EVENTS_MAX
+    track.end_renewal([*periods, *(span_of(track, it) for it in events)])
+    return len(events) == count
+
+
+def apply_closings(table: AlarmTable, twin_id: str, tracks: Mapping[str, Track]) -> None:
+    """Closes a twin's alarms, but none that corrections have worsened since it was listed."""
+    states = AlarmState.OPEN, AlarmState.UNFOUNDED
+    rows, result = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id), []
+    for row in rows:
+        track = tracks.get(row.rule)
+        is_own = row.kind in (Kind.EPISODE, Kind.TOTAL) and row.state == AlarmState.OPEN
+        if track and is_own and track.rule_version == row.rule_version:
+            result.append(worsened(table, track, row))
+            track.end_renewal([(row.from_us, row.to_us)])
+        else:
+            result.append(row)
+    table.save(result, rows)
 
 
 def _united(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -141,7 +160,7 @@ def _alarm(period: Period, match: Match, free_us: int) -> Alarm | None:
     if firings and any(it.state == AlarmState.OPEN for it in known[1:]):
         # A closed part hides no other.
         alarm = alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
-    return alarm if is_part else worsened(period, alarm)
+    return alarm if is_part else worsened(period.table, period.track, alarm)
 
 
 def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
@@ -173,9 +192,10 @@ def _without_episode(period: Period, row: Alarm, firing: Firing | None) -> Alarm
         span = span[0], max(span[0], row.moment_us, row.time_us) + 1
     row = fired(row, [firing]) if firing else row
     row = row._replace(from_us=span[0], to_us=span[1])
-    if track.is_stale(*span) and row.state != AlarmState.PENDING:
+    is_waiting = track.is_stale(*span) or track.lacks_samples
+    if is_waiting and row.state != AlarmState.PENDING:
         return row
-    if track.is_stale(*span) or period.layer.is_unchecked(*span):
+    if is_waiting or period.layer.is_unchecked(*span):
         return row._replace(verdict=Verdict.NOT_CHECKED, holds=None)
     alarm = with_figures(period, row, (span[0], firing.time_us + 1 if firing else span[1]))
     alarm = alarm._replace(to_us=span[1], holds=False)

@@ -1,11 +1,11 @@
 """The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
 
 from twinledger.mirror.database import bulk, episode_schema
-from twinledger.mirror.episodes.alarm_rows import Kind
+from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
 from twinledger.mirror.episodes.tracks import Track, condition_of
@@ -16,7 +16,7 @@ STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
 
 def erase(track: Track, from_us: int, to_us: int, store: Connection) -> None:
     """Deletes all that rests on the private samples of a period."""
-    pieces, episodes, alarms = *STRETCHES, episode_schema.alarms
+    pieces, episodes = STRETCHES
     key = {"twin_id": track.twin_id, "rule": track.rule}
     rests = (
         episodes.c.basis_us < to_us,
@@ -29,23 +29,28 @@ def erase(track: Track, from_us: int, to_us: int, store: Connection) -> None:
             store.execute(delete(table).filter_by(**key, as_recorded=as_recorded).where(within))
         track.outdate(start_us, end_us or END_US)
     track.prefixes.clear()
-    is_erased = alarms.c.basis_us < to_us, alarms.c.to_us > from_us
-    store.execute(delete(alarms).filter_by(**key).where(*is_erased))
+    _erase_alarms(store, key, [(from_us, to_us)])
 
 
 def erase_former(view: View, store: Connection) -> None:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost."""
-    alarms = episode_schema.alarms
     query = """SELECT twin_id, rule, rule_version FROM episode_alarms
         EXCEPT SELECT twin_id, rule, rule_version FROM episode_tracks"""
     for twin_id, rule, version in bulk.all_rows(store, query):
-        own = delete(alarms).filter_by(twin_id=twin_id, rule=rule, rule_version=version)
+        key = {"twin_id": twin_id, "rule": rule, "rule_version": version}
         inputs = inputs_of(view, condition_of(view, rule, version), twin_id)
         if inputs.doubt_us == END_US:  # it has too many sources to list them
-            store.execute(own)
-        for source in inputs.sources:
-            for from_us, to_us, _ in source.lost:
-                store.execute(own.where(alarms.c.basis_us < to_us, alarms.c.to_us > from_us))
+            store.execute(delete(episode_schema.alarms).filter_by(**key))
+        if lost := [it[:2] for source in inputs.sources for it in source.lost]:
+            _erase_alarms(store, key, lost)
+
+
+def _erase_alarms(store: Connection, key: dict[str, Any], periods: list[tuple[int, int]]) -> None:
+    alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
+    query = select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us)
+    rows = map(Alarm._make, store.execute(query))
+    gone = [(it.alarm_id,) for it in rows if any(it.rests_on(*each) for each in periods)]
+    bulk.delete(store, alarms, gone)
 
 
 def copy_layer(track: Track, store: Connection) -> None:

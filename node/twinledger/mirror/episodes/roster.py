@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from sqlalchemy import Connection
 
@@ -30,6 +31,8 @@ from twinledger.twins.reading import find_twin
 from twinledger.twins.rules.expressions import RELATED, related_path
 
 TRACKS_MAX = 250_000
+_METHOD: Final = 2
+"""The way in which corrections change alarms. A corrected track of another one is scanned again."""
 
 
 class Roster:
@@ -51,7 +54,6 @@ class Roster:
         rows = bulk.all_rows(store, "SELECT * FROM episode_tracks")
         for track in map(Track.of_row, rows):
             self.tracks.setdefault(track.twin_id, {})[track.rule] = track
-            track.past = json.loads(track.sources or "{}").get("past", "")
         self.readers = defaultdict[str, dict[str, dict[Source, Track]]](dict)
         self.private: dict[int, dict[Source, Track]] = {}
         self.unchecked: dict[str, None] = {}
@@ -82,7 +84,7 @@ class Roster:
     def start_over(self, view: View, *, is_cut: bool) -> None:
         """Has all scanned again, because blocks were pruned unseen, or cut off by a recovery."""
         for track in self:
-            track.sources = json.dumps(json.loads(track.sources or "{}") | {"columns": None})
+            track.note(columns=None)
             if is_cut:
                 track.judged_version = 0
                 track.since_height = min(track.since_height, view.height)
@@ -122,7 +124,7 @@ class Roster:
         track.is_sealed &= height > track.last_height
         if track.past and height <= track.since_height:
             track.past = "?"
-            track.sources = json.dumps(json.loads(track.sources) | {"past": track.past})
+            track.note(past=track.past)
             self.changed.add(track)
             self.unchecked[track.twin_id] = None
 
@@ -271,9 +273,11 @@ class Roster:
         """Compares a track's inputs with those from which its episodes were made."""
         inputs = track.inputs
         old, new = json.loads(track.sources or "{}"), signature(inputs)
-        new |= {k: it for k, it in (("past", track.past), ("last", track.last_height)) if it}
+        notes = {"past": track.past, "last": track.last_height, "unrenewed": track.unrenewed}
+        new |= {name: it for name, it in notes.items() if it} | {"method": _METHOD}
+        names = ["columns", "doubt_us", *["method"] * track.is_corrected]
         if old.get("last", track.last_height) != track.last_height or any(
-            old.get(it) != new[it] for it in ("columns", "doubt_us")
+            old.get(it) != new[it] for it in names
         ):
             if _is_corrected(view, inputs):
                 self.note_correction(track)

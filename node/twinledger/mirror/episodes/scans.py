@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection
 
 from twinledger.ledger.limits import HOUR_US
-from twinledger.mirror.episodes import readings
+from twinledger.mirror.episodes import corrections, readings
 from twinledger.mirror.episodes.pieces import END_US, Piece, State
 from twinledger.mirror.episodes.readings import Lookup, Request
 from twinledger.mirror.episodes.roster import Roster
@@ -22,6 +22,8 @@ READINGS_MAX = 40_000
 """The readings that one turn loads for all its tracks."""
 WORK_MAX = 300_000
 """The work of one scan. A step of an expression is 1."""
+CORRECTIONS_MAX = 20
+"""The corrected hours of one scan. Renewing their alarms may read samples, while blocks wait."""
 _TIME: Final = itemgetter(0)
 _AT_REST: Final = ("", State.ARMED)
 
@@ -103,20 +105,24 @@ def work_off(
 
 def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int) -> Iterator[Scan]:
     _find_ends(view, tracks)
-    chosen = list[tuple[Track, Stale, Request]]()
+    chosen = list[tuple[Track, int, Request]]()
     for track in tracks:
         for stale in {it.as_recorded: it for it in track.backlog}.values():
             period = Layer(store, track, stale.as_recorded).widened(stale.from_us, stale.to_us)
-            chosen.append((track, stale, Request(track.inputs, *period, stale.as_recorded)))
+            request = Request(track.inputs, *period, stale.as_recorded)
+            if track.is_corrected:
+                to_us = corrections.end_after(view, track.inputs, *period, CORRECTIONS_MAX)
+                request = request._replace(to_us=to_us)
+            chosen.append((track, period[1], request))
     if not chosen:
         return
     count = max(READINGS_MAX // sum(len(it[0].inputs.sources) or 1 for it in chosen), 1)
     loaded = readings.load(view, [it[2] for it in chosen], count)
-    for (track, stale, request), (own, end_us) in zip(chosen, loaded, strict=True):
+    for (track, wanted_us, request), (own, end_us) in zip(chosen, loaded, strict=True):
         private = (it.column for it in track.inputs.sources if it.bound)
-        layer, scanner = stale.as_recorded, Scanner(track.inputs.condition, private)
+        layer, scanner = request.as_recorded, Scanner(track.inputs.condition, private)
         pieces, to_us = scanner.scan(own, request.from_us, end_us, now_us, WORK_MAX)
-        track.note_scanned(layer, request.from_us, to_us, request.to_us)
+        track.note_scanned(layer, request.from_us, to_us, wanted_us)
         if to_us == END_US:
             track.scanners[layer] = scanner
         yield Scan(track, layer, request.from_us, to_us, pieces)

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.episodes.conditions import Condition
-from twinledger.mirror.episodes.pieces import END_US, Piece
+from twinledger.mirror.episodes.pieces import END_US, Piece, hull
 from twinledger.mirror.episodes.scanner import Scanner
 from twinledger.mirror.episodes.sources import Inputs
 from twinledger.mirror.reading.rules import definitions
@@ -51,6 +51,8 @@ class Track:
         is_resumed: Whether its version has a later term, whose alarms it must leave alone.
         has_events: Whether events may wait to be judged.
         cache: Results about its corrections that readings in order do not change.
+        lacks_samples: Whether the present renewal has needed a lake that is down.
+        unrenewed: The period of such renewals, which are repeated. Its row has it in `sources`.
         awaited_us: Until which time a reading may change an episode that neither layer has.
     """
 
@@ -76,6 +78,8 @@ class Track:
     is_resumed: bool = False
     has_events: bool = True
     cache: dict[object, Any] = field(default_factory=dict)
+    lacks_samples: bool = False
+    unrenewed: tuple[int, int] | None = None
     awaited_us: int = 0
 
     @classmethod
@@ -84,6 +88,8 @@ class Track:
         track = cls(*row[:-1])
         track.is_corrected = bool(track.is_corrected)
         track.backlog = [*map(Stale._make, json.loads(row[-1] or "[]"))]
+        notes = json.loads(track.sources or "{}")
+        track.past, track.unrenewed = notes.get("past", ""), (*notes.get("unrenewed", ()),) or None
         return track
 
     def row(self) -> Values:
@@ -94,6 +100,23 @@ class Track:
             json.dumps(self.backlog) if self.backlog else "",
         )
 
+    def note(self, **values: object) -> None:
+        """Changes some entries of `sources`."""
+        self.sources = json.dumps(json.loads(self.sources or "{}") | values, separators=(",", ":"))
+
+    def end_renewal(self, periods: list[tuple[int, int]]) -> None:
+        """Notes the periods of a renewal that must be repeated, since it has lacked samples."""
+        if self.lacks_samples:
+            earlier = [self.unrenewed] if self.unrenewed else []
+            self.lacks_samples, self.unrenewed = False, hull(periods + earlier or [(0, END_US)])
+            self.note(unrenewed=self.unrenewed)
+
+    def take_unrenewed(self) -> list[tuple[int, int]]:
+        """Returns the period whose renewal is to be repeated, if it has one, and forgets it."""
+        period, self.unrenewed = self.unrenewed, None
+        self.note(unrenewed=())
+        return [period] if period else []
+
     @property
     def layers(self) -> tuple[bool, ...]:
         """The values of `as_recorded` that its episodes have."""
@@ -102,7 +125,7 @@ class Track:
     @property
     def is_finished(self) -> bool:
         """Whether it can give way to the next term."""
-        return self.is_sealed and not (self.backlog or self.has_events)
+        return self.is_sealed and not (self.backlog or self.has_events or self.unrenewed)
 
     def in_term(self, view: View) -> View:
         """Returns a view without the blocks of later terms."""
@@ -112,9 +135,9 @@ class Track:
         """Returns ``compute()``, which runs again only after a late or corrected reading."""
         if len(self.cache) >= _CACHED_MAX or self.backlog:
             self.cache.clear()
-        if key not in self.cache:
-            self.cache[key] = compute()
-        result: _Result = self.cache[key]
+        result: _Result = self.cache[key] if key in self.cache else compute()
+        if not self.lacks_samples:
+            self.cache[key] = result
         return result
 
     def leaves_alone(self, alarm: Any) -> bool:

@@ -7,7 +7,14 @@ from functools import partial
 import pytest
 
 from tests.support.lengths import by_length, only_full
-from tests.support.mirror.alarm_stories import WITHDRAWN, listed, minute_of, play, story_of
+from tests.support.mirror.alarm_stories import (
+    WITHDRAWN,
+    listed,
+    minute_of,
+    play,
+    story_of,
+    with_terms,
+)
 from tests.support.mirror.episodes import Watched
 from twinledger.mirror.episodes import scans
 
@@ -26,11 +33,13 @@ OTHERS = [
 def mirrors(box, tmp_path, monkeypatch):
     """Plays stories, and yields each with its alarms in four mirrors, the live one first."""
 
-    def lists(conditions, **options):
+    def lists(conditions, *, has_terms=False, **options):
         seeds = range(by_length(4 if box.is_private else 12, 48))
         stories = {
             f"s{it}": story_of(it, conditions[it % len(conditions)], **options) for it in seeds
         }
+        if has_terms:
+            stories = {name: with_terms(it, name) for name, it in stories.items()}
         play(box, stories, partial(keep_up, box, stories, set()))
         every = [listed(box, stories)]
         box.rebuild()
@@ -83,12 +92,15 @@ def reference(story, minutes, tick=math.inf, until=None):
 
 
 def is_borne_out(story, minutes, alarm):
-    """An alarm that a correction has removed ends at the latest with that correction."""
-    ticks = [it[0] for it in story.steps if it[1] == "change"]
-    earlier = (
-        it for tick in ticks for until in ticks for it in reference(story, minutes, tick, until)
+    """An alarm that a correction has removed may end with one of its readings."""
+    if alarm.figures in reference(story, minutes):
+        return True
+    start, end, _ = alarm.before
+    return any(
+        start in [it[0] for it in reference(story, minutes, tick)]
+        and alarm.before in reference(story, 0, tick, end)
+        for tick in (it[0] for it in story.steps if it[1] == "change")
     )
-    return alarm.figures in reference(story, minutes) or alarm.before in earlier
 
 
 @pytest.mark.parametrize("minutes", [10, *only_full([0])])
@@ -103,6 +115,19 @@ def test_each_mirror_lists_the_long_episodes_and_those_that_corrections_removed(
 def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
     for story, (live, *others) in mirrors(OTHERS):
         assert others == [live] * 3, story
+
+
+@pytest.mark.full
+def test_no_mirror_lacks_an_excursion_across_new_versions_and_pauses(mirrors):
+    def span(alarm):
+        spans = [(it[0], it[1] or math.inf) for it in (alarm.figures, alarm.before) if it]
+        return min(spans)[0], max(it[1] for it in spans)
+
+    for story, every in mirrors([f"{HOT} for 10m"], has_terms=True):
+        for start, end in (span(it) for own in every for it in own):
+            assert all(any(a <= end and start <= b for a, b in map(span, it)) for it in every), (
+                story
+            )
 
 
 @pytest.mark.full

@@ -4,9 +4,10 @@ import pytest
 
 from tests.support.execution.chain import MAKER
 from tests.support.execution.ruling import MODEL
-from tests.support.mirror.alarm_stories import FIRST, Story, listed, play
+from tests.support.mirror.alarm_stories import FIRST, WITHDRAWN, Story, listed, play
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import queries, sentences
 from twinledger.mirror.episodes import keeper, past
 from twinledger.twins.access_rules import Permission
@@ -54,9 +55,45 @@ def test_an_alarm_between_two_corrections_is_open_despite_an_earlier_closing(box
     assert outcome(box, *steps, condition=condition) == [("open", None, (1, 31, 12))]
 
 
-def test_a_reading_in_order_ends_an_episode_between_two_corrections(box):
+def test_a_reading_in_order_refutes_an_episode_between_two_corrections(box):
     steps = send(1, {1: 4.0}), change(20, 1, 4.0, 12.0), change(21, 1, 12.0, 4.0)
-    assert outcome(box, *steps, send(30, {15: 4.0})) == [("open", None, (1, 15, 12))]
+    assert outcome(box, *steps, send(30, {8: 4.0})) == []
+
+
+@pytest.mark.parametrize("condition", [WARM, TOTAL])
+def test_an_upload_that_ended_out_of_range_counted_only_up_to_its_last_reading(box, condition):
+    steps = send(500, {1: 9.0, 15: 9.0, 30: 9.0}), change(900, 30, 9.0, 4.0)
+    assert [it[:2] for it in outcome(box, *steps, condition=condition)] == [("open", (1, 30, 9))]
+    assert [it.recorded_held_us for it in box.alarms()] == [29 * MINUTE_US]
+
+
+def test_a_later_upload_is_no_part_of_an_alarm_that_was_withdrawn(box):
+    steps = [send(500, {0: 4.0, 1: 9.0, 15: 9.0})]
+    steps += [change(900, it, 9.0, WITHDRAWN) for it in (1, 15)]
+    steps += (901, "close"), send(950, {600: 12.0, 620: 12.0, 640: 4.0})
+    assert outcome(box, *steps) == [("closed", None, (1, 15, 9)), ("open", (600, 640, 12), None)]
+
+
+@pytest.mark.parametrize(("new", "count"), [(30.0, 1), (9.0, 0)])
+def test_a_closing_covers_no_worsening_correction_that_came_after_the_listing(box, new, count):
+    box.adopt()
+    box.send([(0, 12.0), (12, 12.0), (20, 4.0)])
+    (alarm,), seen_us = box.alarms(), box.chain.now_us
+    box.append(time_us=seen_us + MINUTE_US)
+    box.change(12, 12.0, new)
+    box.settle()
+    box.run(op.close_alarm("box", "warm", alarm.version, seen_at=seen_us))
+    assert len(box.alarms()) == count
+    box.rebuild()
+    assert len(box.alarms()) == count
+
+
+def test_a_correction_that_worsens_the_alarm_of_a_replaced_version_opens_a_new_one(box):
+    box.adopt()
+    box.send([(0, 12.0), (12, 12.0), (20, 4.0)])
+    box.adopt(f"when {WARM} then raise warm", 2)
+    box.change(12, 12.0, 30.0)
+    assert sorted((it.rule_version, it.peak) for it in box.alarms()) == [(1, 12), (2, 30)]
 
 
 def test_an_alarm_whose_start_is_corrected_stays_one_with_its_firing(public):
@@ -156,7 +193,7 @@ def test_a_removed_episode_without_an_end_takes_in_no_later_alarm(private):
     steps += (20, "change", "limit", 1, 0.8, 8.0), send(99, {99: 12.0}), (100, "close")
     condition = "telemetry.heat > telemetry.limit for 10m"
     alarms = outcome(private, *steps, send(115, {110: 12.0, 115: 4.0}), condition=condition)
-    assert alarms == [("closed", None, (1, 20, 4)), ("open", (99, 115, 12), None)]
+    assert alarms == [("closed", None, (1, 1, 4)), ("open", (99, 115, 12), None)]
 
 
 def test_an_alarm_that_is_shortened_block_by_block_stays_one(box):
