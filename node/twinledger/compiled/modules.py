@@ -21,7 +21,7 @@ _BY_PACKAGE: Final = {
     "state_kinds tallies tree",
     "twins.models": "records",
     "twins.rules": "deciding definitions evaluating expressions moments operands operators "
-    "progress records watching",
+    "progress records requiring watching",
     "twins.operations": "guard lifecycle parsed registry telemetry",
     "twins.series": "adding recordings",
     "segments": "columns scans",

@@ -50,7 +50,7 @@ from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import own_paths
 from twinledger.twins.rules.moments import NO_TIME, Moments, at_rest
 from twinledger.twins.rules.planning import Cause, charge_for_value, plan_derive
-from twinledger.twins.rules.watching import violation_us
+from twinledger.twins.rules.requiring import violation_us
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1.operation_pb2 import Operation, RaiseEvent
 

@@ -11,7 +11,6 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.causes.scenes import Moment, Scene, Values
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.reading.series.past_values import UNKNOWN
@@ -19,6 +18,7 @@ from twinledger.twins.rules.deciding import Budget
 from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.expressions import RELATED
+from twinledger.twins.rules.watching import late_gap_us
 
 _ONLY_VALUES: Final = ("record", "correct_samples", "update_twin")
 _NOT_KNOWN: Final = (UNKNOWN, UNKNOWN)
@@ -87,7 +87,7 @@ class _Points:
         self._past, self._is_corrected = scene.past(), scene.is_corrected
         self._rest, self._change_us = scene.end(is_resting=True), scene.change_us()
         self._ends = [] if self._fresh and not self._is_corrected else [self._end()]
-        self._gap_us = max(HOUR_US, second.duration_us)
+        self._gap_us = late_gap_us(second)
         self._may_be_denied = has_failed and bool(second.relationships)
 
     def all(self, *, may_owe: bool) -> list[_Point]:

@@ -29,7 +29,7 @@ from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.rules.deciding import Budget, Read, as_failure, is_true, time_of_cause
 from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import HAD, RELATED, own_paths, related_path
+from twinledger.twins.rules.expressions import HAD, RELATED, own_paths, path_in_twin
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.v1 import twin_service_pb2 as pb
 
@@ -199,9 +199,7 @@ class Scene:
         inputs = view.once((inputs_of, self._twin_id, paths), load)
         if inputs.doubt_us == END_US:
             raise LookupError(inputs.doubt)
-        holders = keys_holding(
-            related_path(it)[1] if it.startswith(RELATED) else it for it in paths
-        )
+        holders = keys_holding(path_in_twin(it) for it in paths)
         targets = {self._twin_id}
         for it in sorted(inputs.sources, key=lambda it: " " in it.column):
             if it.twin_id not in targets:

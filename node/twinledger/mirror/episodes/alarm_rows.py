@@ -19,7 +19,8 @@ from twinledger.mirror.reading.series.past_values import version_before
 from twinledger.mirror.reading.view import View
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
-_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")
+MAIN_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")
+"""Those of an alarm or an episode whose change is reported."""
 
 
 class Kind(StrEnum):
@@ -57,7 +58,7 @@ class Verdict(StrEnum):
 
     AGREED = "agreed"
     MISSED = "missed"
-    """No firing. That is the rule for private series and for totals."""
+    """The ledger did not fire. This is normal for private series and totals."""
     UNFOUNDED = "unfounded"
     NOT_CHECKED = "not_checked"
 
@@ -136,7 +137,7 @@ class Alarm(NamedTuple):
 
 def _news(alarm: Alarm) -> object:
     """The figures of an episode that goes on change with each reading."""
-    return _NEWS(alarm), alarm.start_us if alarm.holds else _FIGURES(alarm)
+    return _NEWS(alarm), alarm.start_us if alarm.holds else MAIN_FIGURES(alarm)
 
 
 @dataclass(slots=True)

@@ -10,7 +10,12 @@ from twinledger.mirror.reading.answers import is_series
 from twinledger.twins.rules.deciding import Budget, Read, is_true
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import BEFORE, READ, RELATED, Node, related_path
+from twinledger.twins.rules.expressions import (
+    BEFORE,
+    READ,
+    Node,
+    path_in_twin,
+)
 
 _SIGNS: Final = {">": 1, ">=": 1, "<": -1, "<=": -1}
 
@@ -75,7 +80,7 @@ class Condition:
 
 def is_sampled(path: str) -> bool:
     """Returns whether an own or related path is in a series."""
-    return is_series(related_path(path)[1] if path.startswith(RELATED) else path)
+    return is_series(path_in_twin(path))
 
 
 def _comparisons(node: Node, sign: int) -> Iterator[tuple[Node, int]]:

@@ -48,11 +48,11 @@ def arisen(
     else:
         reached_us = (lookups.total_reached_us(layer) or it.counted_us) if is_total else reached_us
         confirmed_height, due_us = _confirmation(table, track, alarm, it, reached_us)
-        is_simple = len(condition.paths) == 1 and not is_total
-        height = max(confirmed_height, it.first_height if is_simple else height)
+        has_one_path = len(condition.paths) == 1 and not is_total
+        height = max(confirmed_height, it.first_height if has_one_path else height)
     height = min(max(height, since, made_height), view.height)
     if track.is_resumed:  # a later term knows by this height that the alarm is not its own
-        height = min(height, track.last_height - 1)
+        height = min(height, track.next_term_height - 1)
     alarm = table.arisen(alarm, height)
     return alarm._replace(known_us=max(alarm.known_us, due_us), wake_us=wake_us)
 
@@ -62,8 +62,8 @@ def _confirmation(
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
     view, series = table.view, track.inputs.series
-    moment_us, is_simple = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
-    is_whole = is_simple and it.confirmed and alarm.kind != Kind.TOTAL
+    moment_us, has_one_path = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
+    is_whole = has_one_path and it.confirmed and alarm.kind != Kind.TOTAL
     if not series or (is_whole and it.height == it.first_height):
         return it.height if is_whole else it.first_height, moment_us
     if table.is_private and not table.has_closings(alarm.twin_id, alarm.name):

@@ -3,12 +3,11 @@
 from dataclasses import replace
 from functools import partial
 from itertools import islice
-from operator import attrgetter
 from typing import Any, Final
 
 from twinledger.mirror.episodes import corrections, lookups
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable
-from twinledger.mirror.episodes.matches import Period
+from twinledger.mirror.episodes.alarm_rows import MAIN_FIGURES, Alarm, AlarmState, AlarmTable
+from twinledger.mirror.episodes.matches import Matching
 from twinledger.mirror.episodes.past import CUT, Past
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
 from twinledger.mirror.episodes.removals import Removal
@@ -20,22 +19,21 @@ RETURNING: Final = ("moment_us", "last_height", "peak_height")
 """The columns by which a closed alarm returns."""
 _UNDONE_MAX: Final = 10
 """The blocks of corrections among which the one that has changed an alarm is sought."""
-_COMPARED: Final = attrgetter("start_us", "end_us", "held_us", "peak")
 
 
 def with_figures(
-    period: Period, alarm: Alarm, span: tuple[int, int], removal: Removal | None = None
+    matching: Matching, alarm: Alarm, span: tuple[int, int], removal: Removal | None = None
 ) -> Alarm:
     """Returns an alarm with the figures of a span, and those before any correction.
 
     A `removal` has the earlier figures.
     """
-    track = period.track
-    current = _as_read(track, lookups.summed(within(period.current, *span)))
+    track = matching.track
+    current = _as_read(track, lookups.summed(within(matching.current, *span)))
     if removal and current and current.end_us is None:
         held_us = current.held_us + max(removal.episode.counted_us - current.counted_us, 0)
         removal = removal if held_us < removal.episode.held_us else None  # its value still holds
-    before = _as_read(track, removal.episode) if removal else _recorded(period, span, current)
+    before = _as_read(track, removal.episode) if removal else _recorded(matching, span, current)
     both = [it for it in (current, before) if it]
     figures: dict[str, Any] = {it: getattr(current, it, None) for it in _FIGURES}
     figures |= {it: getattr(current, it, 0) for it in RETURNING}
@@ -43,7 +41,7 @@ def with_figures(
         from_us=span[0],
         to_us=span[1],
         basis_us=min([span[0], *(it.basis_us for it in both)]),
-        holds=_holds(period.layer, current),
+        holds=_holds(matching.layer, current),
         **figures,
     )
     if not track.is_corrected or track.lacks_samples or track.awaits_layer(*span):
@@ -51,7 +49,7 @@ def with_figures(
     if _is_same(current, before):
         return corrected(alarm, 0, None)
     ends, first = hull([it.span for it in both]), removal.height if removal else 0
-    look = partial(_changed_height, Past(period.table, track), span, ends, first)
+    look = partial(_changed_height, Past(matching.table, track), span, ends, first)
     height = track.cached((span, ends, first, alarm.peak), look)
     if track.lacks_samples:
         return alarm
@@ -64,9 +62,9 @@ def with_figures(
     return corrected(alarm, height, before if height else None)
 
 
-def _recorded(period: Period, span: tuple[int, int], current: Episode | None) -> Episode | None:
+def _recorded(matching: Matching, span: tuple[int, int], current: Episode | None) -> Episode | None:
     """Returns a span's episode without corrections, up to its end or to the last of those."""
-    view, track, parts = period.table.view, period.track, within(period.recorded, *span)
+    view, track, parts = matching.table.view, matching.track, within(matching.recorded, *span)
     whole = _as_read(track, lookups.summed(parts))
     if current is None or _is_same(current, whole) or track.inputs.condition.in_total:
         return whole
@@ -80,7 +78,7 @@ def _recorded(period: Period, span: tuple[int, int], current: Episode | None) ->
     height = track.cached((span, _recorded), last_height)
     if not height:
         return current
-    with (past := Past(period.table, track)).reading():
+    with (past := Past(matching.table, track)).reading():
         horizon_us = track.cached(height, partial(past.horizon_us, height))
         if height < current.heard_height and horizon_us <= current.start_us:
             return current  # it has begun only after them
@@ -153,7 +151,7 @@ def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int
 
 def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:
     """Returns an alarm with the block of its last correction, and its earlier figures."""
-    start_us, end_us, held_us, peak = _COMPARED(before) if before else (None,) * 4
+    start_us, end_us, held_us, peak = MAIN_FIGURES(before) if before else (None,) * 4
     if before and before.reason == CUT:
         end_us = before.counted_us
     alarm = alarm._replace(recorded_start_us=start_us, recorded_end_us=end_us)
@@ -161,7 +159,7 @@ def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alar
 
 
 def _is_same(one: Episode | None, other: Episode | None) -> bool:
-    return bool((one and _COMPARED(one)) == (other and _COMPARED(other)))
+    return bool((one and MAIN_FIGURES(one)) == (other and MAIN_FIGURES(other)))
 
 
 def _as_read(track: Track, it: Episode | None) -> Episode | None:

@@ -205,7 +205,7 @@ class Keeper:
         due: dict[Track, list[Any]] = {it: [] for it in self._timed if it.wake_us <= now_us}
         until_s = time.monotonic() + 3 * STEP_S
         for track, every in (due | arrived.readings).items():
-            last = track.last_height
+            last = track.next_term_height
             new = [it for it in every if it[3] <= last] if last else every
             if track.is_sealed or (every and not new):
                 continue
@@ -241,7 +241,8 @@ class Keeper:
         block_hash = _block_hash(step.view, step.head.height)
         step.head = step.head._replace(block_hash=block_hash, unchecked=roster.waiting)
         has_moved = step.head._replace(time_us=self.head.time_us) != self.head
-        # For expiry. And closings publish a private head's time, so it must not stay an alarm's.
+        # The head is stored regularly, so that expiry advances, and so that the time in a closing
+        # does not reveal when a private alarm opened.
         beat_us = MINUTE_US if self._is_private else DAY_US
         has_moved |= step.head.time_us // beat_us > self.head.time_us // beat_us
         is_due = self._alarms_us <= step.head.time_us

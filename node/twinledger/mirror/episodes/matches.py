@@ -28,7 +28,7 @@ class Match:
     rows: list[Alarm] = field(default_factory=list)
 
 
-class Period:
+class Matching:
     """One track and name, in a period that is widened until no episode or alarm reaches beyond it.
 
     Attributes:

@@ -188,7 +188,8 @@ def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
 
     if count > 0:
         result = rows(from_us, to_us, f"LIMIT {count}")
-        return result if len(result) < count else result + ties(result[-1][0])  # twice is as once
+        # This may repeat readings of the last time. The scanner ignores duplicates.
+        return result if len(result) < count else result + ties(result[-1][0])
     result = []
     for _ in range(-count):
         if last := rows(from_us, to_us, "DESC LIMIT 1"):

@@ -16,7 +16,7 @@ from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable,
 from twinledger.mirror.episodes.dead_times import DeadTimes
 from twinledger.mirror.episodes.figures import RETURNING, corrected, with_figures, worsened
 from twinledger.mirror.episodes.firings import Firing, fired, new_events, span_of
-from twinledger.mirror.episodes.matches import Match, Period
+from twinledger.mirror.episodes.matches import Match, Matching
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.twins.rules.deciding import NOTICE_FAILED
@@ -57,7 +57,7 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
         wanted += [span for span, _ in spans]
         for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
             new = [it for span, it in spans if from_us <= span[0] < to_us]
-            _renew(Period(table, track, name, (from_us, min(to_us, END_US)), new))
+            _renew(Matching(table, track, name, (from_us, min(to_us, END_US)), new))
     track.end_renewal([*periods, *(span_of(track, it) for it in events)])
     return len(events) == count
 
@@ -87,33 +87,37 @@ def _united(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
     return result
 
 
-def _renew(period: Period) -> None:
-    table, matches, rest = period.table, period.matches, {it.alarm_id: it for it in period.rows}
+def _renew(matching: Matching) -> None:
+    table, matches, rest = (
+        matching.table,
+        matching.matches,
+        {it.alarm_id: it for it in matching.rows},
+    )
     result = list[tuple[Alarm, list[Firing]]]()
     for match in matches:
         match.rows += [rest.pop(it.alarm_id) for it in match.firings if it.alarm_id in rest]
-    for firing in period.lone:
-        row = rest.pop(firing.alarm_id, None) or _new(period, "fired", firing.version)
-        result.append((_without_episode(period, row, firing), [firing]))
+    for firing in matching.lone:
+        row = rest.pop(firing.alarm_id, None) or _new(matching, "fired", firing.version)
+        result.append((_without_episode(matching, row, firing), [firing]))
     for row in rest.values():
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
-        near = period.near(row.from_us, row.to_us, time_us)
-        near = near or period.survivors(row.from_us, row.to_us)
-        if near := [it for it in near if not period.is_before_rule(it, row)]:
+        near = matching.near(row.from_us, row.to_us, time_us)
+        near = near or matching.survivors(row.from_us, row.to_us)
+        if near := [it for it in near if not matching.is_before_rule(it, row)]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
-            result.append((_without_episode(period, row, None), []))
-    dead_times = _earlier_dead_times(period)
+            result.append((_without_episode(matching, row, None), []))
+    dead_times = _earlier_dead_times(matching)
     for match in matches:
         match.rows.sort(key=lambda it: (it.state == AlarmState.PENDING, it.from_us))
-        if alarm := _alarm(period, match, dead_times.end_us(match.anchor)):
+        if alarm := _alarm(matching, match, dead_times.end_us(match.anchor)):
             result.append((alarm, match.firings))
             dead_times.begin(alarm, match.anchor)
         merged = (it for it in match.rows[1:] if it.state != AlarmState.PENDING)
         result += [(it._replace(state=AlarmState.MERGED, firings=0), []) for it in merged]
-    gone = {it.alarm_id for it in period.rows} - {it.alarm_id for it, _ in result}
+    gone = {it.alarm_id for it in matching.rows} - {it.alarm_id for it, _ in result}
     bulk.delete(table.store, episode_schema.alarms, [(it,) for it in gone])
-    table.save((it for it, _ in result), period.rows)
+    table.save((it for it, _ in result), matching.rows)
     links = [
         (alarm.twin_id, it.version, alarm.alarm_id)
         for alarm, firings in result
@@ -123,47 +127,47 @@ def _renew(period: Period) -> None:
     bulk.upsert(table.store, episode_schema.firings, links)
 
 
-def _earlier_dead_times(period: Period) -> DeadTimes:
-    dead_us = period.track.inputs.condition.rule.dead_time_us
+def _earlier_dead_times(matching: Matching) -> DeadTimes:
+    dead_us = matching.track.inputs.condition.rule.dead_time_us
     dead_times = DeadTimes(dead_us)
-    for row in period.stored(period.from_us - dead_us, period.from_us) if dead_us else ():
-        own = period.layer.episodes(row.from_us, row.to_us)
+    for row in matching.stored(matching.from_us - dead_us, matching.from_us) if dead_us else ():
+        own = matching.layer.episodes(row.from_us, row.to_us)
         dead_times.begin(row, next((it for it in own if it.state == State.HELD), None))
     return dead_times
 
 
-def _new(period: Period, *cause: object) -> Alarm:
-    alarm_id = period.table.id_of(*period.key, *cause)
-    while period.table.select("alarm_id = ?", alarm_id):
-        alarm_id = period.table.id_of(alarm_id)
-    track = period.track
-    return Alarm(alarm_id, *period.key, peak_path=track.peak_path, unit=track.unit)
+def _new(matching: Matching, *cause: object) -> Alarm:
+    alarm_id = matching.table.id_of(*matching.key, *cause)
+    while matching.table.select("alarm_id = ?", alarm_id):
+        alarm_id = matching.table.id_of(alarm_id)
+    track = matching.track
+    return Alarm(alarm_id, *matching.key, peak_path=track.peak_path, unit=track.unit)
 
 
-def _alarm(period: Period, match: Match, free_us: int) -> Alarm | None:
+def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
     anchor, firings = match.anchor, match.firings
     known = [it for it in match.rows if it.state != AlarmState.PENDING]
     # A part of an episode could look newer than the closing that covers the whole.
-    is_part = period.track.is_stale(anchor.start_us - 1, anchor.to_us + 1)
-    is_part = is_part and period.table.has_closings(*period.key[:2])
-    is_ready = not (is_part or period.track.awaits_layer(anchor.start_us, anchor.to_us))
-    is_ready &= not period.track.is_stale(anchor.start_us, anchor.start_us + 1)
-    if not (known or firings or (is_ready and period.is_news(match, free_us))):
+    is_part = matching.track.is_stale(anchor.start_us - 1, anchor.to_us + 1)
+    is_part = is_part and matching.table.has_closings(*matching.key[:2])
+    is_ready = not (is_part or matching.track.awaits_layer(anchor.start_us, anchor.to_us))
+    is_ready &= not matching.track.is_stale(anchor.start_us, anchor.start_us + 1)
+    if not (known or firings or (is_ready and matching.is_news(match, free_us))):
         return None
-    alarm = match.rows[0] if match.rows else _new(period, anchor.start_us)
+    alarm = match.rows[0] if match.rows else _new(matching, anchor.start_us)
     verdict = Verdict.AGREED if firings else Verdict.MISSED
     alarm = alarm._replace(verdict=verdict, firings=0)
     seen = {it: getattr(alarm, it) for it in RETURNING} if is_part else {}
-    alarm = with_figures(period, alarm, anchor.span, match.removal)
+    alarm = with_figures(matching, alarm, anchor.span, match.removal)
     alarm = alarm._replace(**seen) if seen else alarm
-    alarm = fired(alarm, firings) if firings else _dated(period, match, alarm, free_us)
+    alarm = fired(alarm, firings) if firings else _dated(matching, match, alarm, free_us)
     if firings and any(it.state == AlarmState.OPEN for it in known[1:]):
         # A closed part hides no other.
         alarm = alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
-    return alarm if is_part else worsened(period.table, period.track, alarm)
+    return alarm if is_part else worsened(matching.table, matching.track, alarm)
 
 
-def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
+def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alarm:
     """Returns an alarm without a firing with its block and its time."""
     anchor, known = match.anchor, (it for it in match.rows if it.state != AlarmState.PENDING)
     founded = (it for it in known if it.verdict != Verdict.UNFOUNDED)
@@ -172,21 +176,21 @@ def _dated(period: Period, match: Match, alarm: Alarm, free_us: int) -> Alarm:
         names = ("version", "height", "block_time_us", "known_us")
         alarm = alarm._replace(**{it: getattr(last, it) for it in names})
     else:
-        made_height = period.made_height(match)
-        alarm = dating.arisen(period.table, period.layer, alarm, anchor, free_us, made_height)
+        made_height = matching.made_height(match)
+        alarm = dating.arisen(matching.table, matching.layer, alarm, anchor, free_us, made_height)
     if alarm.kind == Kind.TOTAL:
-        layer = replace(period.layer, as_recorded=bool(match.removal))
+        layer = replace(matching.layer, as_recorded=bool(match.removal))
         time_us = lookups.total_reached_us(layer) or alarm.time_us or anchor.counted_us
         return alarm._replace(time_us=time_us)
     free_us = free_us if free_us < anchor.to_us else 0  # a late episode began that dead time
     return alarm._replace(
-        time_us=max(anchor.start_us + period.track.inputs.condition.duration_us, free_us)
+        time_us=max(anchor.start_us + matching.track.inputs.condition.duration_us, free_us)
     )
 
 
-def _without_episode(period: Period, row: Alarm, firing: Firing | None) -> Alarm:
+def _without_episode(matching: Matching, row: Alarm, firing: Firing | None) -> Alarm:
     """Returns a firing, or an earlier alarm, that no episode bears out."""
-    view, track = period.table.view, period.track
+    view, track = matching.table.view, matching.track
     span = span_of(track, firing) if firing else (row.from_us, row.to_us)
     if span[1] == END_US:  # or it would take in every later episode
         span = span[0], max(span[0], row.moment_us, row.time_us) + 1
@@ -195,11 +199,11 @@ def _without_episode(period: Period, row: Alarm, firing: Firing | None) -> Alarm
     is_waiting = track.is_stale(*span) or track.lacks_samples
     if is_waiting and row.state != AlarmState.PENDING:
         return row
-    if is_waiting or period.layer.is_unchecked(*span):
+    if is_waiting or matching.layer.is_unchecked(*span):
         return row._replace(verdict=Verdict.NOT_CHECKED, holds=None)
-    alarm = with_figures(period, row, (span[0], firing.time_us + 1 if firing else span[1]))
+    alarm = with_figures(matching, row, (span[0], firing.time_us + 1 if firing else span[1]))
     alarm = alarm._replace(to_us=span[1], holds=False)
-    height = 0 if period.is_complete else corrections.last_height(view, track, *span)
+    height = 0 if matching.is_complete else corrections.last_height(view, track, *span)
     if height >= row.height and row.verdict != Verdict.UNFOUNDED:  # it may have removed the episode
         if alarm.recorded_start_us is None:  # an earlier correction had made it
             alarm = corrected(alarm, height, row) if row.start_us is not None else row

@@ -28,7 +28,7 @@ from twinledger.mirror.reading.sql.private import changes
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.triggers.state import RuleState
 from twinledger.twins.reading import find_twin
-from twinledger.twins.rules.expressions import RELATED, related_path
+from twinledger.twins.rules.expressions import path_in_twin
 
 TRACKS_MAX = 250_000
 _METHOD: Final = 2
@@ -121,10 +121,10 @@ class Roster:
 
     def note_late_block(self, track: Track, height: int) -> None:
         """Has a track go through the terms again that lacked a block's private samples."""
-        track.is_sealed &= height > track.last_height
-        if track.past and height <= track.since_height:
-            track.past = "?"
-            track.note(past=track.past)
+        track.is_sealed &= height > track.next_term_height
+        if track.terms_digest and height <= track.since_height:
+            track.terms_digest = "?"
+            track.note(past=track.terms_digest)
             self.changed.add(track)
             self.unchecked[track.twin_id] = None
 
@@ -154,7 +154,7 @@ class Roster:
     def note_taken(self, height: int) -> None:
         """Has the twins checked whose next term can begin. The blocks up to a height are in."""
         for track in self.ending:
-            track.is_sealed = height >= track.last_height
+            track.is_sealed = height >= track.next_term_height
             if track.is_finished:
                 self.unchecked[track.twin_id] = None
 
@@ -183,15 +183,17 @@ class Roster:
         names = track.twin_id, track.rule
         term, every = _term_of(view, track, every)
         past = _digest(every, term.since) if term else ""
-        if term is None or (track.past != past and not terms.is_replaying(view)):
+        if term is None or (track.terms_digest != past and not terms.is_replaying(view)):
             earlier = [it for it in every if term is None or it.since < term.since]
             if (first := self._first(view, *names, earlier)) or term is None:
                 self._begin(view, first, every, height, track)
                 return
-            track.past = past
+            track.terms_digest = past
         later = self._enter(view, track, term, every, height)
         if later and track.is_finished:
-            later.past = _digest(every, later.since_height) if track.past == past else "?"
+            later.terms_digest = (
+                _digest(every, later.since_height) if track.terms_digest == past else "?"
+            )
             self._begin(view, later, every, height, track)
 
     def _first(self, view: View, twin_id: str, rule: str, some: Sequence[Term]) -> Track | None:
@@ -223,8 +225,8 @@ class Roster:
         if self._count >= TRACKS_MAX:
             self.crowded.add(track.twin_id)
             return
-        if not track.past and not terms.is_replaying(view):
-            track.past = _digest(every, track.since_height)
+        if not track.terms_digest and not terms.is_replaying(view):
+            track.terms_digest = _digest(every, track.since_height)
         if old and not self.is_private:
             track.judged_version = old.judged_version
             self.writes += [partial(revisions.take_over, track)] * bool(track.until_height)
@@ -243,12 +245,12 @@ class Roster:
         since = max(term.since, _private_since(inputs) if self.is_private else 0)
         old_since, old_until, track.is_sealed = track.since_height, track.until_height, False
         track.since_height, track.until_height = since, term.until
-        track.last_height = later.since_height if later else 0
+        track.next_term_height = later.since_height if later else 0
         track.is_resumed = any(it.version == term.version for it in following)
         self._renew(view, track, inputs)
         if old_since != since or old_until not in (0, track.until_height):
             self.outdate_all(track, view.visibility.time_us)
-        track.is_sealed = 0 < track.last_height <= height
+        track.is_sealed = 0 < track.next_term_height <= height
         (self.ending.add if later else self.ending.discard)(track)
         return later
 
@@ -260,8 +262,7 @@ class Roster:
             inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
         self._unlist(track)
         track.inputs, track.peak_path = inputs, inputs.condition.peak_path
-        peak_key = track.peak_path
-        peak_key = related_path(peak_key)[1] if peak_key.startswith(RELATED) else peak_key
+        peak_key = path_in_twin(track.peak_path)
         for it in inputs.sources:
             readers = self.readers[it.twin_id].setdefault(it.key, {})
             readers[it], track.unit = track, it.unit if it.key == peak_key else track.unit
@@ -273,10 +274,14 @@ class Roster:
         """Compares a track's inputs with those from which its episodes were made."""
         inputs = track.inputs
         old, new = json.loads(track.sources or "{}"), signature(inputs)
-        notes = {"past": track.past, "last": track.last_height, "unrenewed": track.unrenewed}
+        notes = {
+            "past": track.terms_digest,
+            "last": track.next_term_height,
+            "unrenewed": track.unrenewed,
+        }
         new |= {name: it for name, it in notes.items() if it} | {"method": _METHOD}
         names = ["columns", "doubt_us", *["method"] * track.is_corrected]
-        if old.get("last", track.last_height) != track.last_height or any(
+        if old.get("last", track.next_term_height) != track.next_term_height or any(
             old.get(it) != new[it] for it in names
         ):
             if _is_corrected(view, inputs):

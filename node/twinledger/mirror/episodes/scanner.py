@@ -279,7 +279,8 @@ class Scanner:
         value = value_in(values, path, has_dropouts=True)
         if type(value) is Unreadable:
             self._unreadable = value
-            raise EvaluationError(value.reason)  # compiled, it can have no subclass
+            # The error is compiled and cannot be subclassed, so `_unreadable` carries the cause.
+            raise EvaluationError(value.reason)
         return value
 
 

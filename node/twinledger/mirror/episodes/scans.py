@@ -95,7 +95,7 @@ def work_off(
     """Scans the most recent period in the backlog of some tracks, as far as the time allows."""
     groups: dict[int, list[Track]] = {}
     for track in tracks:
-        groups.setdefault(min(track.last_height or view.height, view.height), []).append(track)
+        groups.setdefault(min(track.next_term_height or view.height, view.height), []).append(track)
     for height, own in groups.items():
         for scan in _scanned(replace(view, height=height), store, own, now_us):
             yield scan

@@ -125,7 +125,7 @@ def added_height(view: View, rule: str, version: int) -> int:
     return int(rows[0][0]) if rows else 0
 
 
-class _Past:
+class _RecordsAt:
     """The records at a covered height. `next_height` is the first change of one that was read."""
 
     def __init__(self, view: View, covered: range, height: int) -> None:
@@ -137,7 +137,7 @@ class _Past:
             WHERE key = ? AND height >= ? AND height < ? ORDER BY height"""
         of_key = key, self._covered.start, self._covered.stop
         load = partial(all_rows, self._view.connection, query, *of_key)
-        return self._view.once((_Past, *of_key), load)
+        return self._view.once((_RecordsAt, *of_key), load)
 
     def get(self, key: bytes) -> bytes | None:
         """Returns the value at a key, or None when there is none."""
@@ -162,7 +162,7 @@ def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
             versions, next_height = _bound_at(view, twin, covered, height)
             is_copied, starts = gap_start < height == covered.start, dict[str, int]()
             for rule, version in versions.items() if is_copied else ():
-                since = _since(view, twin, _Past(view, covered, height), height, rule, version)
+                since = _since(view, twin, _RecordsAt(view, covered, height), height, rule, version)
                 starts[rule] = max(since, gap_start)
             is_pending = is_copied and max(gap_start, 1) >= view.history_from
             for rule, version in [*bound.items()]:
@@ -187,7 +187,7 @@ def _bound_at(
         count = sum(it[1] <= height for it in rows)
         fields[name] = rows[max(count - 1, 0)][2] if rows else getattr(twin, name)
         next_height = min([next_height, *(it[1] for it in rows[count:])])
-    past = _Past(view, covered, height)
+    past = _RecordsAt(view, covered, height)
 
     def ask() -> tuple[dict[str, int], int]:
         state: Any = past

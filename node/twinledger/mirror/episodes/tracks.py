@@ -45,8 +45,8 @@ class Track:
         idle_wake_us: When a scanner that was given up would have woken.
         prefixes: The sum of the first pieces of an episode that goes on, by `as_recorded`.
         retry_us: Until when it rests, because old samples could not be read.
-        past: A digest of the earlier terms that it has gone through. Its row has it in `sources`.
-        last_height: The block with which the next term begins, or 0. It reads no later one.
+        terms_digest: Of the earlier terms that it has gone through. Its row has it in `sources`.
+        next_term_height: The block with which the next term begins, or 0. It reads no later one.
         is_sealed: Whether that block is taken in, so that its backlog can only shrink.
         is_resumed: Whether its version has a later term, whose alarms it must leave alone.
         has_events: Whether events may wait to be judged.
@@ -72,8 +72,8 @@ class Track:
     idle_wake_us: int = END_US
     prefixes: dict[bool, Piece] = field(default_factory=dict)
     retry_us: int = 0
-    past: str = ""
-    last_height: int = 0
+    terms_digest: str = ""
+    next_term_height: int = 0
     is_sealed: bool = False
     is_resumed: bool = False
     has_events: bool = True
@@ -89,7 +89,10 @@ class Track:
         track.is_corrected = bool(track.is_corrected)
         track.backlog = [*map(Stale._make, json.loads(row[-1] or "[]"))]
         notes = json.loads(track.sources or "{}")
-        track.past, track.unrenewed = notes.get("past", ""), (*notes.get("unrenewed", ()),) or None
+        track.terms_digest, track.unrenewed = (
+            notes.get("past", ""),
+            (*notes.get("unrenewed", ()),) or None,
+        )
         return track
 
     def row(self) -> Values:
@@ -129,7 +132,7 @@ class Track:
 
     def in_term(self, view: View) -> View:
         """Returns a view without the blocks of later terms."""
-        return replace(view, height=min(self.last_height or view.height, view.height))
+        return replace(view, height=min(self.next_term_height or view.height, view.height))
 
     def cached(self, key: object, compute: Callable[[], _Result]) -> _Result:
         """Returns ``compute()``, which runs again only after a late or corrected reading."""
@@ -142,8 +145,8 @@ class Track:
 
     def leaves_alone(self, alarm: Any) -> bool:
         """Returns whether an alarm of its version belongs to a later term."""
-        is_later = 0 < self.last_height < alarm.height and (
-            alarm.firings or alarm.last_height > self.last_height
+        is_later = 0 < self.next_term_height < alarm.height and (
+            alarm.firings or alarm.last_height > self.next_term_height
         )
         return self.is_resumed and bool(is_later or alarm.from_us >= self.inputs.end_us)
 

@@ -20,7 +20,7 @@ from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import old_data, progress
 from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.definitions import Action, ActionKind, RuleKind
+from twinledger.twins.rules.definitions import Action, RuleKind
 from twinledger.twins.rules.evaluating import function_refusing_null
 from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.records import version_name
@@ -73,7 +73,7 @@ def is_settled(view: View, track: Track, author: str, height: int) -> bool:
     """Returns whether a contract's `rule-failed` is about nothing but alarms that episodes have."""
     condition = track.inputs.condition
     is_own = author == version_name(track.rule, track.rule_version)
-    if not is_own or any(it.kind is not ActionKind.RAISE for it in condition.rule.actions):
+    if not (is_own and condition.rule.only_raises):
         return False
     query = "SELECT detail FROM firings WHERE height = ? AND twin_id = ? AND rule = ? AND failed"
     details = all_rows(view.connection, query, height, track.twin_id, track.rule)
@@ -130,7 +130,7 @@ def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:
 
     It stands for all earlier failures too, so the stretches must be able to tell of each of those.
     """
-    if row.reason != NULL or row.verdict == Verdict.UNFOUNDED or track.past:
+    if row.reason != NULL or row.verdict == Verdict.UNFOUNDED or track.terms_digest:
         return False
     period = row.from_us, row.to_us
     if track.is_stale(*period) or _last_failing(table, track, *period):

@@ -41,7 +41,7 @@ from twinledger.proofs.wording.phrases import moment
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind
-from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
+from twinledger.twins.rules.expressions import RELATED, own_paths, path_in_twin, related_path
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.rules.records import split_version_name
 from twinledger.twins.rules.well_formed import read_definition
@@ -280,7 +280,7 @@ class _Replay:
         every, is_whole = history.episodes(self._view, inputs, period, self._episode_work)
         self._report.cut_episodes += not is_whole
         path = condition.peak_path
-        key = related_path(path)[1] if path.startswith(RELATED) else path
+        key = path_in_twin(path)
         unit = next((it.unit for it in inputs.sources if it.key == key), "")
         self._report.add_episodes(twin_id, unit, every, self._period, self._view.visibility.time_us)
         return [it for it in every if it.overlaps(*self._period)]

@@ -34,7 +34,8 @@ from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import HAD
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.twins.rules.progress import Watch
-from twinledger.twins.rules.watching import Watcher, violation_us
+from twinledger.twins.rules.requiring import violation_us
+from twinledger.twins.rules.watching import Watcher
 from twinledger.v1.operation_pb2 import Operation
 
 EACH_ID: Final = "TWIN"

@@ -6,9 +6,10 @@ table), ``expressions`` (the checked tree) and ``evaluating``.
 
 Rules are made of them. Read ``definitions`` (a rule), ``well_formed`` (its checks), ``records``
 (rules in the state), ``deciding`` (whether one acts) and ``planning`` (its operations). The second
-edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``watching`` (time) and
-``progress`` (what it remembers). Protocol 3 adds ``old_data`` (what a firing leaves out),
-``support`` (how old its cause is) and ``mending`` (corrections under a `require`).
+edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``requiring``,
+``watching`` (time) and ``progress`` (what it remembers). Protocol 3 adds ``old_data`` (what a
+firing leaves out), ``support`` (how old its cause is) and ``mending`` (corrections under a
+`require`).
 ``execution.rules`` runs them.
 Only readers need ``printing`` (a rule as text) and ``listing`` (the records that describe one).
 """

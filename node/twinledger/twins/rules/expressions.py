@@ -280,6 +280,11 @@ def related_path(path: str) -> tuple[str, str]:
     return name, rest
 
 
+def path_in_twin(path: str) -> str:
+    """Returns an own path as it is, and a related one without its relationship."""
+    return related_path(path)[1] if path.startswith(RELATED) else path
+
+
 def own_paths(paths: Iterable[str]) -> tuple[str, ...]:
     """Returns the twin's own properties and series among the paths of expressions, ascending."""
     return tuple(sorted({p.removeprefix(BEFORE) for p in paths if not p.startswith(RELATED)}))

@@ -21,7 +21,12 @@ from twinledger.twins.models import model_of
 from twinledger.twins.records import SeriesSpan, TwinRecord
 from twinledger.twins.rules.deciding import CAUSES, Budget, Read, entry_at, holds
 from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.rules.expressions import AND, BEFORE, RELATED, Node, related_path
+from twinledger.twins.rules.expressions import (
+    AND,
+    BEFORE,
+    Node,
+    path_in_twin,
+)
 from twinledger.twins.rules.moments import NO_TIME, Moments
 from twinledger.twins.series.recounts import Recount, Sample, recount_key, stored_value
 from twinledger.twins.series.rollup import find_totals, nearest_filled_hour
@@ -59,7 +64,7 @@ def _is_coupled(part: Node, key: str) -> bool:
     """Returns whether a part of the `&&` reads another series too, whose past is not known."""
     if part.case == AND:
         return any(_is_coupled(each, key) for each in part.arguments)
-    paths = [related_path(it)[1] if it.startswith(RELATED) else it for it in other_paths(part, key)]
+    paths = [path_in_twin(it) for it in other_paths(part, key)]
     reads_other = any(each.startswith("telemetry/") for each in paths)
     return reads_other and any(_is_in(key, each) for each in part.paths)
 

@@ -18,7 +18,14 @@ from typing import Final, NamedTuple, Protocol, final
 from twinledger.twins.rules import old_data
 from twinledger.twins.rules.deciding import Budget, Read, truth_of
 from twinledger.twins.rules.definitions import Definition, RuleKind, overlap
-from twinledger.twins.rules.expressions import AND, BEFORE, OR, RELATED, Node, related_path
+from twinledger.twins.rules.expressions import (
+    AND,
+    BEFORE,
+    OR,
+    RELATED,
+    Node,
+    path_in_twin,
+)
 from twinledger.twins.rules.moments import at_rest
 
 
@@ -241,7 +248,7 @@ def _paths(node: Node, prefix: str) -> list[str]:
 
 
 def _own_path(path: str) -> str:
-    return related_path(path)[1] if path.startswith(RELATED) else path
+    return path_in_twin(path)
 
 
 def _is_series(path: str) -> bool:

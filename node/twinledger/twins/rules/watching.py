@@ -1,7 +1,7 @@
-"""The decisions of a rule of the second edition about one twin after one transaction.
+"""The decisions of a `when` of the second edition about one twin after one transaction.
 
-A `require` must be true at every moment. A `when` fires once in each *run*, a stretch of time in
-which its condition is true, as soon as that run has lasted for the rule's duration.
+It fires once in each *run*, a stretch of time in which its condition is true, as soon as that run
+has lasted for the rule's duration.
 
 Two clocks measure a run. Samples and updates measure it by their own times, so imported history
 fires as it would have then. Between them block time goes on, and the run is due when the rest of
@@ -12,7 +12,7 @@ that of the run's least old moment, however late the rule acts. A waiting run ha
 which `until_us` is later than its duration's end; a late run that has acted, as the time from its
 `until_us` to its `acted_us`.
 
-Execution and the SDK's rehearsal both decide here. Nothing here needs a state.
+Execution, the SDK's rehearsal and a mirror's trials all decide here. Nothing here needs a state.
 """
 
 from __future__ import annotations
@@ -23,43 +23,13 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import UNKNOWN_DURATION
 from twinledger.twins.rules import old_data
-from twinledger.twins.rules.deciding import Budget, Read, as_failure, holds, is_true
+from twinledger.twins.rules.deciding import Budget, Read, as_failure, is_true
 from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import EvaluationError
-from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import NO_TIME, Moments
 from twinledger.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt, of_moment
 from twinledger.twins.rules.progress import Run, Watch
 from twinledger.twins.rules.support import Reading
-
-
-def violation_us(
-    condition: Node, second: Second, moments: Moments, now_us: int, budget: Budget
-) -> int | None:
-    """Returns None if a requirement is true at every moment; else a sample's time, or `NO_TIME`."""
-    read = moments.read
-    moments.begin_late()
-    time_us = NO_TIME
-    while moments.next_us != NO_TIME:
-        time_us = moments.next_us
-        moments.advance()
-        if not holds(condition, read, now_us, budget):
-            return time_us
-    # The ledger knows no neighbour of a late sample but the series' latest.
-    is_late = time_us != NO_TIME and second.reads_before
-    if is_late and moments.rejoin() and not holds(condition, read, now_us, budget):
-        return time_us
-    moments.begin_fresh()
-    while moments.next_us != NO_TIME:
-        time_us = moments.next_us
-        moments.advance()
-        if not holds(condition, read, now_us, budget):
-            return time_us
-        moments.is_first = False
-    if moments.is_first or moments.is_corrected:
-        moments.end()
-        return None if holds(condition, read, now_us, budget) else NO_TIME
-    return None
 
 
 class Subject(Protocol):
@@ -82,7 +52,7 @@ class Subject(Protocol):
         ...
 
     def written_us(self, is_past: bool) -> int:
-        """Returns the last block time at which a value that must be silent was written, or 0."""
+        """Returns the last sign of life of the values that must be silent, or 0."""
         ...
 
     def fire(self, time_us: int, read: Read) -> None:
@@ -101,6 +71,11 @@ def due_us(second: Second, run: Run, written_us: int) -> int | None:
     if run.acted_us > written_us:
         return None
     return max(run.until_us, written_us + second.duration_us)
+
+
+def late_gap_us(second: Second) -> int:
+    """Returns how far apart two late samples of a run may be. The ledger sees none between them."""
+    return max(HOUR_US, second.duration_us)
 
 
 @final
@@ -137,7 +112,7 @@ class Watcher:
         self._newest = -1
         """The position in `ages` of the last firing that no late sample caused."""
         self._truth = False
-        """The last one that was taken."""
+        """Whether the condition was true at the last moment."""
         self._condition: Final = definition.expression
         self._dead_time_us: Final = definition.dead_time_us
         self._second: Final = second
@@ -363,9 +338,8 @@ class Watcher:
 
     def _watch_late(self, moments: Moments) -> None:
         """Finds runs among late samples. None of them changes the present run."""
-        read, watch, duration_us = moments.read, self._memory(), self._second.duration_us
-        # The ledger cannot see the samples that it already has between two late ones.
-        gap_us, recent_us = max(HOUR_US, duration_us), moments.latest_us - HOUR_US
+        read, watch = moments.read, self._memory()
+        gap_us, recent_us = late_gap_us(self._second), moments.latest_us - HOUR_US
         run, later, is_begun = watch.late, watch.late, False
         while moments.next_us != NO_TIME:
             time_us = min(moments.next_us, self._now_us)

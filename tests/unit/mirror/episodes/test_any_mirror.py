@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from tests.support.lengths import by_length, only_full
+from tests.support.lengths import by_length, endurance, only_full
 from tests.support.mirror.alarm_stories import (
     WITHDRAWN,
     listed,
@@ -34,7 +34,8 @@ def mirrors(box, tmp_path, monkeypatch):
     """Plays stories, and yields each with its alarms in four mirrors, the live one first."""
 
     def lists(conditions, *, has_terms=False, **options):
-        seeds = range(by_length(4 if box.is_private else 12, 48))
+        count = by_length(4, endurance(full=8, soak=32))
+        seeds = range(count if box.is_private else 3 * count)  # the lake is slow to ask
         stories = {
             f"s{it}": story_of(it, conditions[it % len(conditions)], **options) for it in seeds
         }
