@@ -15,7 +15,6 @@ from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes import corrections, terms
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
-from twinledger.mirror.episodes.pieces import END_US, hull
 from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import private_store
@@ -105,9 +104,8 @@ def _is_tracked(view: View, row: Alarm, *, is_private: bool) -> bool:
 
 def _period(row: Alarm) -> tuple[int, int]:
     """Returns the times that an alarm is about, with and without corrections."""
-    both = (row.start_us, row.end_us), (row.recorded_start_us, row.recorded_end_us)
-    spans = [(start, end or END_US) for start, end in both if start is not None]
-    return hull([(row.from_us, row.to_us), *spans])
+    starts = row.from_us, row.start_us, row.recorded_start_us
+    return min(it for it in starts if it is not None), row.reach_us
 
 
 def _public(view: View, lookup: Lookup) -> Iterator[tuple[Origin, str]]:

@@ -76,6 +76,8 @@ def correction(alarm: RaisedAlarm) -> str:
         (_extent(each) or "one moment") if each else "no episode"
         for each in (it.before, alarm.episode)
     )
+    if it.before and it.before.end_us is None and not alarm.holds:
+        before += ", without an end"
     authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
     text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
     others = phrases.names(it.other_authors)

@@ -75,7 +75,8 @@ class Alarm(NamedTuple):
             No private sample before `basis_us` has a part in it.
         holds: Whether its condition still holds; None if that is not known.
         corrected_height: The correction behind its figures, or 0. Then the `recorded_` figures
-            are those without corrections; None if there was no episode.
+            are those without corrections; None if there was no episode. A sum of several always
+            has an end.
         reason: The cause of a failure. It names no value.
         closed_version: Its last closing. If it is open all the same, it has returned.
         wake_us: When time alone opens it.
@@ -128,11 +129,20 @@ class Alarm(NamedTuple):
     sequence: int = 0
     opened_sequence: int = 0
 
+    @property
+    def reach_us(self) -> int:
+        """The end of the sample time that it and all its figures are about."""
+        ends = [self.to_us]
+        if self.start_us is not None:
+            ends.append(self.end_us or END_US)
+        if self.recorded_start_us is not None:
+            last_us = self.recorded_start_us + (self.recorded_held_us or 0)
+            ends.append(self.recorded_end_us or last_us + 1)
+        return max(ends)
+
     def rests_on(self, from_us: int, to_us: int) -> bool:
         """Returns whether the samples of a period may have a part in it, or in its figures."""
-        spans = (self.start_us, self.end_us), (self.recorded_start_us, self.recorded_end_us)
-        ends = (END_US if end is None else end + 1 for start, end in spans if start is not None)
-        return self.basis_us < to_us and from_us < max([self.to_us, *ends])
+        return self.basis_us < to_us and from_us < self.reach_us
 
 
 def _news(alarm: Alarm) -> object:

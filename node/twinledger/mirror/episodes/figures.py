@@ -11,8 +11,9 @@ from twinledger.mirror.episodes.matches import Matching
 from twinledger.mirror.episodes.past import CUT, Past
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
 from twinledger.mirror.episodes.removals import Removal
+from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.splices import Layer
-from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.episodes.tracks import Track, condition_of
 
 _FIGURES: Final = Episode._fields[:9]
 RETURNING: Final = ("moment_us", "last_height", "peak_height")
@@ -113,21 +114,41 @@ def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], fi
 
 def worsened(table: AlarmTable, track: Track, alarm: Alarm) -> Alarm:
     """Lets an alarm return if corrections since its closing have lengthened or worsened it."""
-    view = table.view
     if not track.is_corrected:
         return alarm
     span = (0, END_US) if track.inputs.condition.in_total else (alarm.from_us, alarm.to_us)
+    last = partial(corrections.last_height, table.view, track, 0, END_US)
+    if not (height := _seen_height(table, alarm)) or track.cached(worsened, last) <= height:
+        return alarm
+    look = partial(_worsened_height, Past(table, track), span, height)
+    return alarm._replace(peak_height=max(alarm.peak_height, track.cached((span, height), look)))
+
+
+def corrected_unseen(table: AlarmTable, alarm: Alarm) -> Alarm:
+    """Lets a replaced version's alarm return for any correction that its closer had not seen."""
+    if not (height := _seen_height(table, alarm)):
+        return alarm
+    view = table.view
+    inputs = inputs_of(view, condition_of(view, alarm.rule, alarm.rule_version), alarm.twin_id)
+    if not table.is_private:
+        inputs.sources = [replace(it, bound=None) for it in inputs.sources]
+    wanted = corrections.periods(view, inputs, alarm.from_us, alarm.reach_us)
+    unseen = [it.height for it in corrections.newest(view, wanted, 1) if it.height > height]
+    return alarm._replace(peak_height=max([alarm.peak_height, *unseen]))
+
+
+def _seen_height(table: AlarmTable, alarm: Alarm) -> int:
+    """Returns the last block that a closer of an alarm had seen; 0 if it is open anyway."""
     seen = [
-        (height if seen_us is None else min(height, lookups.height_at(view, seen_us)), version)
+        (
+            height if seen_us is None else min(height, lookups.height_at(table.view, seen_us)),
+            version,
+        )
         for version, height, _, seen_us in table.closings(alarm)
     ]
     if not seen or (alarm.state, alarm.closed_version) == (AlarmState.OPEN, max(seen)[1]):
-        return alarm
-    last = partial(corrections.last_height, view, track, 0, END_US)
-    if track.cached(worsened, last) <= max(seen)[0]:
-        return alarm
-    look = partial(_worsened_height, Past(table, track), span, max(seen)[0])
-    return alarm._replace(peak_height=max(alarm.peak_height, track.cached((span, max(seen)), look)))
+        return 0
+    return max(int(max(seen)[0]), 1)
 
 
 def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int:
@@ -152,8 +173,9 @@ def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int
 def corrected(alarm: Alarm, height: int, before: Episode | Alarm | None) -> Alarm:
     """Returns an alarm with the block of its last correction, and its earlier figures."""
     start_us, end_us, held_us, peak = MAIN_FIGURES(before) if before else (None,) * 4
-    if before and before.reason == CUT:
-        end_us = before.counted_us
+    if before and (end_us is None or before.reason == CUT):
+        is_sum = (start_us or 0) + (held_us or 0) < (before.counted_us or 0)
+        end_us = (before.counted_us or 0) + 1 if is_sum else None
     alarm = alarm._replace(recorded_start_us=start_us, recorded_end_us=end_us)
     return alarm._replace(corrected_height=height, recorded_held_us=held_us, recorded_peak=peak)
 

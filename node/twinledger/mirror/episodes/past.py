@@ -4,7 +4,7 @@ Those with all corrections and those with none are stored. Where corrections lie
 the ones in between are scanned here, within limits.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from itertools import groupby
@@ -16,7 +16,15 @@ from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import corrections, lookups, readings
 from twinledger.mirror.episodes.alarm_rows import AlarmTable
 from twinledger.mirror.episodes.corrections import Correction
-from twinledger.mirror.episodes.pieces import END_US, Episode, State, episodes_of, hull, within
+from twinledger.mirror.episodes.pieces import (
+    END_US,
+    Episode,
+    Piece,
+    State,
+    episodes_of,
+    hull,
+    within,
+)
 from twinledger.mirror.episodes.readings import Lookup, Request, nearest
 from twinledger.mirror.episodes.scanner import Scanner
 from twinledger.mirror.episodes.scans import WORK_MAX
@@ -47,7 +55,7 @@ class Past:
         self.table, self.track, self.view = table, track, track.in_term(table.view)
         self.condition = track.inputs.condition
         self._readings = READINGS_MAX
-        self._scans: dict[tuple[int, int, int], list[Episode]] = {}
+        self._scans: dict[tuple[int, ...], list[Episode]] = {}
         self._latest: dict[int, list[tuple[int, int]]] = {}
 
     @contextmanager
@@ -134,13 +142,22 @@ class Past:
         """Cuts off an episode that lacks the corrections from a block on."""
         if it.to_us <= end_us:
             return it
-        if scanned := self.before(height, it.start_us + 1, end_us, end_us):
-            return scanned[-1]
+        layer = Layer(self.table.store, self.track, as_recorded=True)
+        stored = layer.pieces(it.start_us, end_us) if height == 1 else []
+        if stored[1:] and not self.condition.silent:  # so a long one costs only its last piece
+            scanned = self._scan(stored[-1].start_us, end_us, height, stored[:-1])
+        else:
+            scanned = self.before(height, it.start_us + 1, end_us, end_us)
+        if scanned:
+            return scanned[-1]._replace(reason=CUT)
+        # Beyond the limits. Its peak and its last reading may lie after the cut.
         cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
-        return cut._replace(moment_us=min(it.moment_us, end_us), reason=CUT)
+        return cut._replace(moment_us=end_us - 1, peak=None, peak_us=None, reason=CUT)
 
-    def _scan(self, from_us: int, to_us: int, height: int) -> list[Episode]:
-        track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height)
+    def _scan(
+        self, from_us: int, to_us: int, height: int, earlier: Sequence[Piece] = ()
+    ) -> list[Episode]:
+        track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height, len(earlier))
         if key in self._scans:
             return self._scans[key]
         if self.is_complete and len(self._scans) < SCANS_MAX and self._readings > 0:
@@ -151,7 +168,7 @@ class Past:
             scanner = Scanner(self.condition, (it.column for it in inputs.sources if it.bound))
             pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
             if end_us == to_us:
-                every = episodes_of(self.condition, pieces)
+                every = episodes_of(self.condition, [*earlier, *pieces])
                 self._scans[key] = [lookups.with_heights(self.view, track, it) for it in every]
                 return self._scans[key]
         self.is_complete = False

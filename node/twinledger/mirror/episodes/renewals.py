@@ -14,7 +14,13 @@ from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import corrections, dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
 from twinledger.mirror.episodes.dead_times import DeadTimes
-from twinledger.mirror.episodes.figures import RETURNING, corrected, with_figures, worsened
+from twinledger.mirror.episodes.figures import (
+    RETURNING,
+    corrected,
+    corrected_unseen,
+    with_figures,
+    worsened,
+)
 from twinledger.mirror.episodes.firings import Firing, fired, new_events, span_of
 from twinledger.mirror.episodes.matches import Match, Matching
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
@@ -68,12 +74,13 @@ def apply_closings(table: AlarmTable, twin_id: str, tracks: Mapping[str, Track])
     rows, result = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id), []
     for row in rows:
         track = tracks.get(row.rule)
-        is_own = row.kind in (Kind.EPISODE, Kind.TOTAL) and row.state == AlarmState.OPEN
-        if track and is_own and track.rule_version == row.rule_version:
+        if row.kind not in (Kind.EPISODE, Kind.TOTAL) or row.state != AlarmState.OPEN:
+            result.append(row)
+        elif track and track.rule_version == row.rule_version:
             result.append(worsened(table, track, row))
             track.end_renewal([(row.from_us, row.to_us)])
         else:
-            result.append(row)
+            result.append(corrected_unseen(table, row))
     table.save(result, rows)
 
 

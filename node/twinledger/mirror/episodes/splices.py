@@ -34,6 +34,10 @@ class Layer:
         every = map(episode_of, self._rows("episodes", from_us, to_us))
         return [it for it in every if it.overlaps(from_us, to_us)]
 
+    def pieces(self, from_us: int, to_us: int) -> list[Piece]:
+        """Returns the pieces that have a part of a period."""
+        return [*self._pieces(from_us, to_us).values()]
+
     def is_unchecked(self, from_us: int, to_us: int) -> bool:
         """Returns whether the rule fails in a part of a period, or lacks readings."""
         return any(

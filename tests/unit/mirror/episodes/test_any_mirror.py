@@ -93,14 +93,16 @@ def reference(story, minutes, tick=math.inf, until=None):
 
 
 def is_borne_out(story, minutes, alarm):
-    """An alarm that a correction has removed may end with one of its readings."""
+    """An alarm that a correction has removed may have had no end, and only its first readings."""
     if alarm.figures in reference(story, minutes):
         return True
-    start, end, _ = alarm.before
+    start, end, peak = alarm.before
+    sent = [each[0] for it in story.steps if it[1] == "send" for each in it[3]]
     return any(
         start in [it[0] for it in reference(story, minutes, tick)]
-        and alarm.before in reference(story, 0, tick, end)
+        and (start, until, peak) in reference(story, 0, tick, until)
         for tick in (it[0] for it in story.steps if it[1] == "change")
+        for until in ([end] if end else sent)
     )
 
 

@@ -5,16 +5,16 @@ import struct
 
 import pytest
 
-from tests.support.execution.chain import START_US
+from tests.support.execution.chain import MAKER, START_US, UTILITY
 from tests.support.mirror.aged import move_days
 from tests.support.mirror.alarm_stories import FIRST
 from tests.support.mirror.episodes import WARM, at
 from tests.support.mirror.iceberg import Exported
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.database import episode_schema
-from twinledger.mirror.episodes import renewals, scans
+from twinledger.mirror.episodes import past, pieces, renewals, scans
 from twinledger.mirror.episodes.stores import FILE_NAME
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
@@ -53,6 +53,29 @@ def test_the_figure_before_a_correction_expires_with_its_sample_in_a_replaced_ve
     private.settle(5)
     files = private.kept.lake.folder.parent.glob(f"{FILE_NAME}*")
     assert struct.pack(">d", PEAK) not in b"".join(it.read_bytes() for it in files)
+
+
+@pytest.mark.parametrize(("count", "minutes", "peak"), [(8, 20, 10), (0, 30, None)])
+def test_an_episode_too_long_to_scan_takes_no_later_peak(public, monkeypatch, count, minutes, peak):
+    monkeypatch.setattr(past, "READINGS_MAX", count)
+    monkeypatch.setattr(pieces, "MOMENTS_MAX", 4)
+    public.adopt()
+    public.send([(0, 10.0), *((it, 9.0) for it in range(1, 21))])
+    public.change(20, 9.0, 4.0)
+    public.send([(100, 4.0), (60, PEAK)])
+    alarm = public.alarms()[0]
+    assert (alarm.recorded_held_us, alarm.recorded_peak) == (minutes * MINUTE_US, peak)
+
+
+def test_a_seller_keeps_the_alarm_of_an_excursion_that_goes_on_at_the_sale(private):
+    may_read = op.put_rule("box", op.rule("member:utility", [Permission.READ]))
+    private.adopt()
+    private.send([(0, 9.0), (12, 9.0)])
+    private.run(op.transfer_twin("box", "maker"), by=[UTILITY, MAKER])
+    private.run(may_read, op.bind_series("box", ["heat"], ["member:maker"]), by=[MAKER])
+    private.settle(5)
+    with private.view() as view:
+        assert [it.episode.peak for it in queries.page(view).items] == [9]
 
 
 def lose_lake(box, folder):

@@ -65,22 +65,27 @@ def test_an_upload_that_ended_out_of_range_counted_only_up_to_its_last_reading(b
     steps = send(500, {1: 9.0, 15: 9.0, 30: 9.0}), change(900, 30, 9.0, 4.0)
     assert [it[:2] for it in outcome(box, *steps, condition=condition)] == [("open", (1, 30, 9))]
     assert [it.recorded_held_us for it in box.alarms()] == [29 * MINUTE_US]
+    with box.view() as view:
+        text = sentences.correction(*queries.page(view).items)
+    assert "Before: 29 minutes, peak 9, without an end. After: 29 minutes, peak 9." in text
 
 
 def test_a_later_upload_is_no_part_of_an_alarm_that_was_withdrawn(box):
     steps = [send(500, {0: 4.0, 1: 9.0, 15: 9.0})]
     steps += [change(900, it, 9.0, WITHDRAWN) for it in (1, 15)]
     steps += (901, "close"), send(950, {600: 12.0, 620: 12.0, 640: 4.0})
-    assert outcome(box, *steps) == [("closed", None, (1, 15, 9)), ("open", (600, 640, 12), None)]
+    assert outcome(box, *steps) == [("closed", None, (1, None, 9)), ("open", (600, 640, 12), None)]
 
 
-@pytest.mark.parametrize(("new", "count"), [(30.0, 1), (9.0, 0)])
-def test_a_closing_covers_no_worsening_correction_that_came_after_the_listing(box, new, count):
+@pytest.mark.parametrize(("new", "version", "count"), [(30.0, 1, 1), (9.0, 1, 0), (30.0, 2, 1)])
+def test_a_closing_covers_no_worsening_correction_after_the_listing(box, new, version, count):
     box.adopt()
     box.send([(0, 12.0), (12, 12.0), (20, 4.0)])
     (alarm,), seen_us = box.alarms(), box.chain.now_us
     box.append(time_us=seen_us + MINUTE_US)
     box.change(12, 12.0, new)
+    if version == 2:
+        box.adopt("when telemetry.heat > 80 then raise warm", version)
     box.settle()
     box.run(op.close_alarm("box", "warm", alarm.version, seen_at=seen_us))
     assert len(box.alarms()) == count
@@ -193,7 +198,7 @@ def test_a_removed_episode_without_an_end_takes_in_no_later_alarm(private):
     steps += (20, "change", "limit", 1, 0.8, 8.0), send(99, {99: 12.0}), (100, "close")
     condition = "telemetry.heat > telemetry.limit for 10m"
     alarms = outcome(private, *steps, send(115, {110: 12.0, 115: 4.0}), condition=condition)
-    assert alarms == [("closed", None, (1, 1, 4)), ("open", (99, 115, 12), None)]
+    assert alarms == [("closed", None, (1, None, 4)), ("open", (99, 115, 12), None)]
 
 
 def test_an_alarm_that_is_shortened_block_by_block_stays_one(box):
