@@ -48,10 +48,15 @@ def rest(mirror: MirrorRun, path: str):
     return json.loads(mirror.get(f"/api/v1{path}")[1])
 
 
+def peaks_of(items):
+    """A firing has no episode until the mirror has checked its readings."""
+    return [it["episode"] and it["episode"]["peak"] for it in items]
+
+
 def await_open(mirror: MirrorRun, twin_id: str, *peaks: float):
     def has_them() -> bool:
         items = rest(mirror, f"/alarms?twin={twin_id}").get("items")
-        return items is not None and [it["episode"]["peak"] for it in items] == [*peaks]
+        return items is not None and peaks_of(items) == [*peaks]
 
     until(has_them, f"{twin_id} has alarms with the peaks {peaks}")
 
