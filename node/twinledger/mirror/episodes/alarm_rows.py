@@ -211,11 +211,10 @@ class AlarmTable:
         if alarm.state == AlarmState.PENDING and opens_us > self.now_us:
             return alarm._replace(wake_us=opens_us)
         is_unfounded = alarm.verdict == Verdict.UNFOUNDED
-        state, version, wake_us = (
-            AlarmState.UNFOUNDED if is_unfounded else AlarmState.OPEN,
-            None,
-            None,
-        )
+        state, wake_us = AlarmState.UNFOUNDED if is_unfounded else AlarmState.OPEN, None
+        # If a new firing or date puts an episode beyond its closing, it has returned too.
+        keeps_closing = alarm.kind in (Kind.EPISODE, Kind.TOTAL) and not is_unfounded
+        version = alarm.closed_version if keeps_closing else None
         for closing in self.closings(alarm):
             version, return_us = (
                 closing[0],

@@ -28,19 +28,22 @@ def periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup
     Those are the samples in it and at its end. Unless one series alone decides, the sample before
     it counts too, since its value holds; but a lake that is down must hold up no alarm.
     """
-    if not inputs.condition.is_simple:
-        with suppress_codes(*OLD_SAMPLES):
-            return with_previous(view, inputs, from_us, to_us)
-    return [Lookup(it, from_us, to_us + 1, False) for it in inputs.series]
+    return _periods(view, inputs, from_us, to_us)[0]
 
 
 def of_track(view: View, track: Track, from_us: int, to_us: int) -> list[Lookup]:
     """Returns the same for a renewal, and notes in the track if the lake is down."""
-    if not track.inputs.condition.is_simple:
+    wanted, is_whole = _periods(view, track.inputs, from_us, to_us)
+    track.lacks_samples |= not is_whole
+    return wanted
+
+
+def _periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> tuple[list[Lookup], bool]:
+    is_simple = inputs.condition.is_simple
+    if not is_simple:
         with suppress_codes(*OLD_SAMPLES):
-            return with_previous(view, track.inputs, from_us, to_us)
-        track.lacks_samples = True
-    return [Lookup(it, from_us, to_us + 1, False) for it in track.inputs.series]
+            return with_previous(view, inputs, from_us, to_us), True
+    return [Lookup(it, from_us, to_us + 1, False) for it in inputs.series], is_simple
 
 
 def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup]:

@@ -289,3 +289,21 @@ def test_a_closing_does_not_cover_what_corrections_bring_back_and_remove_again(p
     steps = send(30, {1: 25.0, 20: 4.0}), change(31, 1, 25.0, 4.0), (40, "close")
     steps += change(50, 1, 4.0, 20.0), change(60, 1, 20.0, 4.0)
     assert outcome(private, *steps) == [("open", None, (1, 20, 25))]
+
+
+@pytest.mark.parametrize("cause", ["a correction", "late readings"])
+def test_a_closed_alarm_that_opens_again_has_returned(public, cause):
+    is_late = cause == "late readings"
+    public.adopt(f"when {WARM if is_late else 'telemetry.heat > 8'} then raise warm")
+    public.send([(40, 12.0), (45, 11.0), (55, 9.0), (60, 4.0)])
+    (alarm,) = public.alarms()
+    public.run(op.close_alarm("box", "warm", alarm.version))
+    assert public.alarms() == []
+    if is_late:
+        public.send([(5, 9.0), (20, 9.0), (35, 9.0)])
+    else:
+        public.change(45, 11.0, 10.0)
+    public.settle()
+    with public.view() as view:
+        items = queries.page(view).items
+    assert [(it.alarm_id, it.returned) for it in items] == [(alarm.alarm_id, True)]

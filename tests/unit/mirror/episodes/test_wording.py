@@ -1,4 +1,4 @@
-"""What a list says of alarms whose rule was replaced, or whose readings were corrected."""
+"""The status texts of alarms whose rule was replaced, or whose readings were corrected."""
 
 import pytest
 
