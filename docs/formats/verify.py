@@ -707,6 +707,7 @@ STATE_KEY = (
     rb"(consortium|configuration|protocol|allowances|proposals|approvals|private-twins)\Z"
     rb"|(identity|proposal|recovery|allowance-used|private-twin|twin-number|private-models"
     rb"|collection|collection-change|collection-day|former-terms|former-fleet|unseen|skipped"
+    rb"|custody|custody-entry"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
     rb"|correction|recount|fleet|relationship-types|approval|open-approvals"

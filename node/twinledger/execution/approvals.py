@@ -101,6 +101,7 @@ class ApprovalPass:
         cause.budget.charge(work_of_operations(operations, len(answers)))
         authors = _signers(state, answers, cause.time_us)
         names, may_differ = [each.identity for each in authors], False
+        given = tuple([(each.origin.height, each.reason) for each in answers])
         for operation, raw in zip(operations, approval.operations, strict=True):
             if may_differ:
                 authors = _signers(state, answers, cause.time_us)
@@ -109,7 +110,7 @@ class ApprovalPass:
             effect = EffectRecord.of_approval(
                 cause.transaction_id, index, names, salt, raw, approval.number
             )
-            context = cause.of_effect(effect.id, index, authors, salt, cause.budget)
+            context = cause.of_effect(effect.id, index, authors, salt, cause.budget, given)
             event = operation.kind.apply(state, operation.value, context)
             self._events.append(Event(event.kind, event.subject, event.version, effect.id))
             self.effects.append(effect.raw)

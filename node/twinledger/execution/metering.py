@@ -46,6 +46,7 @@ SORTS: Final[dict[str, str]] = {
     **dict.fromkeys(("AdmitIdentity", "RotateKey", "PutAccessRule", "PutFleetRule"), _UPKEEP),
     **dict.fromkeys(("Approve", "Decline", "SealDay", "AnswerSeal"), _UPKEEP),
     **dict.fromkeys(("TriggerRule", "DisableRule", "EndRule", "RetireTwin"), _UPKEEP),
+    **dict.fromkeys(("HandOver", "ReportCustody"), _UPKEEP),
 }
 """The sort of an operation by the name of its message, where its fields do not matter."""
 

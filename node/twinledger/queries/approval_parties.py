@@ -34,6 +34,7 @@ from twinledger.twins.access_rules import (
     in_force,
     subjects_of,
 )
+from twinledger.twins.custody import find_custody
 from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind
@@ -166,15 +167,10 @@ def _demands(
             created.add(message.twin_id)
         if twin_id is None or twin_id in created:
             yield from _admin_demands(asker, kind, message)
+        elif kind in _WITHOUT_POLICY:
+            yield from _WITHOUT_POLICY[kind](visibility, visibility.load(twin_id), operation)
         else:
             twin = visibility.load(twin_id)
-            if kind == "end_rule":  # no policy decides it
-                yield _voter_of(twin.owner)
-                followed = bindings(state, twin).followed
-                yield from _consents(
-                    state, [e for e in followed if e.startswith(f"{message.rule}@")]
-                )
-                continue
             yield from _twin_demands(visibility.access(twin), asker, kind, message)
             yield from _series_demands(visibility, twin, kind, message)
             yield from _consents(state, _mended(state, twin, operation.correct_samples))
@@ -184,6 +180,37 @@ def _demands(
                 transferred.add(twin_id)
                 ended = bindings(state, twin, moves_of(twin_id, operations)).ended
                 yield from _consents(state, ended)
+
+
+def _custody_demands(
+    visibility: Visibility[SortedState], twin: TwinRecord, operation: Operation
+) -> Iterator[SignOff]:
+    """Yields the members that must sign. After a report the owner may stand in for the giver."""
+    asker, record = visibility.reader, find_custody(visibility.state, twin.twin_id)
+    members = [twin.owner, operation.hand_over.receiver]
+    if operation.HasField("hand_over") and not (
+        record and record.report and asker.member != record.custodian
+    ):
+        members[0] = MemberName(operation.hand_over.giver)
+    for member in filter(None, members):
+        if asker.member != member or asker.role not in KEEPERS:
+            yield _demand(member, of_admin=asker.member == member)
+
+
+def _ending_demands(
+    visibility: Visibility[SortedState], twin: TwinRecord, operation: Operation
+) -> Iterator[SignOff]:
+    yield _voter_of(twin.owner)
+    followed, rule = bindings(visibility.state, twin).followed, operation.end_rule.rule
+    yield from _consents(visibility.state, [it for it in followed if it.startswith(f"{rule}@")])
+
+
+_WITHOUT_POLICY: Final = {
+    "hand_over": _custody_demands,
+    "report_custody": _custody_demands,
+    "end_rule": _ending_demands,
+}
+"""The demands of the operations on a twin that its policy does not decide."""
 
 
 def _ended_for_member(state: SortedState, member: str, operation: Operation) -> list[str]:

@@ -8,6 +8,7 @@ Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``read
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
 doubles), ``series/`` (totals and corrections), ``fleets`` (access rules for all twins of a model),
+``custody`` (who has a thing),
 ``commands`` (requests to devices), ``content/`` (private properties and files), ``models/`` (the
 types of twins), ``operations/``, ``visibility`` (what one identity may read), ``rules/`` (rules
 that act by themselves), ``approvals`` and ``approval_ground`` (operations that wait for others) and

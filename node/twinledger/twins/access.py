@@ -11,8 +11,9 @@ wrong rule:
 
 The default rules cover the whole of every twin and yield to any deeper rule. They are for the
 owner's identities: admins may do everything, operators and delegates everything but administer,
-and devices read and write. They let nobody correct a series who may not write it. A transaction
-with several authors may do what any one of them may.
+and devices read and write. They let nobody correct a series who may not write it. The admins,
+delegates and operators of another custodian read the twin, and write its files below `custody`. A
+transaction with several authors may do what any one of them may.
 """
 
 from __future__ import annotations
@@ -31,12 +32,14 @@ from twinledger.twins.access_rules import (
     AnyRule,
     Effect,
     Permission,
+    PolicyPath,
     Rule,
     SignOff,
     Subject,
     in_force,
     parties_of,
     subjects_of,
+    subjects_of_custodian,
 )
 from twinledger.twins.policy import NO_POLICY, Policy
 
@@ -44,6 +47,8 @@ KEEPERS = frozenset({Role.ADMIN, Role.DELEGATE, Role.OPERATOR})
 """The roles that may create their member's twins, and accept twins from another member."""
 READ_ALL = frozenset({Role.ADMIN, Role.AUDITOR})
 """The roles that may read everything."""
+CUSTODY_FILES: Final = "file/custody"
+"""The path of the photos of hand-overs."""
 
 
 class Ground(Enum):
@@ -83,11 +88,15 @@ class Access:
         owner: The member that owns the twin.
         policy: The twin's policy, with its owner's fleet rules.
         time_us: The block time against which expiries are checked.
+        custodian: The member that has the twin's thing; by default the owner.
     """
 
-    __slots__ = ("owner", "policy", "time_us")
+    __slots__ = ("custodian", "owner", "policy", "time_us")
 
-    def __init__(self, owner: MemberName, policy: Policy, time_us: int) -> None:
+    def __init__(
+        self, owner: MemberName, policy: Policy, time_us: int, custodian: MemberName | None = None
+    ) -> None:
+        self.custodian: Final = custodian or owner
         self.owner: Final = owner
         self.policy: Final = policy
         self.time_us: Final = time_us
@@ -100,19 +109,26 @@ class Access:
         if permission is Permission.READ and role in READ_ALL:
             return _READS_ALL
         if self.policy is not NO_POLICY:
-            subjects = subjects_of(caller.identity, role)
+            subjects = self.subjects(caller)
             deciding = self.policy.deciding(subjects, permission, path, self.time_us)
             if deciding is not None:
                 if permission is Permission.CORRECT and deciding.effect is Effect.GRANT:
                     deciding = self._unless_sealed(deciding, subjects, path)
                 return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
         if caller.member != self.owner:
-            return _CLOSED
+            is_custodian = caller.member == self.custodian and role in KEEPERS
+            return _custodian_decision(caller, permission, path) if is_custodian else _CLOSED
         if permission is Permission.CORRECT and role in KEEPERS:
             writing = self.decide(caller, Permission.WRITE, path)
             if not writing.allowed:
                 return writing
         return _default_decision(self.owner, role, permission)
+
+    def subjects(self, caller: IdentityRecord) -> tuple[str, ...]:
+        """Returns the texts of all subjects that match an identity for this twin."""
+        if caller.member == self.custodian:
+            return subjects_of_custodian(caller.identity, caller.role)
+        return subjects_of(caller.identity, caller.role)
 
     def _unless_sealed(self, grant: AnyRule, subjects: Iterable[str], path: str) -> AnyRule:
         """Returns a grant to correct, or the revocation of writing that is at least as deep.
@@ -161,6 +177,18 @@ def _default_decision(owner: MemberName, role: Role, permission: Permission) -> 
         return _CLOSED
     subject = Subject.parse(f"member:{owner}:{role.name.lower()}")
     return Decision(True, Ground.DEFAULT, Rule(WHOLE_TWIN, subject, Effect.GRANT, permissions))
+
+
+def _custodian_decision(caller: IdentityRecord, permission: Permission, path: str) -> Decision:
+    """Returns what the default rules decide for a keeper of a custodian that is not the owner."""
+    if permission is Permission.READ:
+        covered = WHOLE_TWIN
+    elif permission is Permission.WRITE and path.startswith(f"{CUSTODY_FILES}/"):
+        covered = PolicyPath(CUSTODY_FILES)
+    else:
+        return _CLOSED
+    subject = Subject.parse(f"member:{caller.member}:{caller.role.name.lower()}")
+    return Decision(True, Ground.DEFAULT, Rule(covered, subject, Effect.GRANT, permission))
 
 
 _DEFAULTS: Final = {

@@ -30,6 +30,8 @@ RELATIONSHIPS = "relationship"
 TELEMETRY = "telemetry"
 COMMANDS = "command"
 EVENTS = "event"
+CUSTODIAN = "custodian"
+"""The subject for the member that has a twin's thing."""
 
 
 class Permission(IntFlag):
@@ -69,12 +71,14 @@ class Subject:
         member: Only identities of this member.
         role: Only identities with this role.
         identity: Only this identity.
+        of_custodian: Only identities of the member that has the twin's thing.
     """
 
     text: str
     member: MemberName | None = None
     role: Role | None = None
     identity: IdentityName | None = None
+    of_custodian: bool = False
 
     def to_json(self) -> str:
         """Returns its JSON form: the subject as written."""
@@ -88,12 +92,13 @@ class Subject:
         if parts is None:
             raise LedgerError(Code.BAD_SUBJECT, excerpt(text))
         member, identity = parts["member"], parts["identity"]
-        role = parts["role"] or parts["any_role"]
+        role = parts["role"] or parts["any_role"] or parts["custodian_role"]
         return cls(
             text,
             MemberName(member) if member else None,
             Role[role.upper()] if role else None,
             IdentityName(identity) if identity else None,
+            text.startswith(CUSTODIAN),
         )
 
 
@@ -102,6 +107,13 @@ def subjects_of(identity: IdentityName, role: Role) -> tuple[str, ...]:
     """Returns the texts of all subjects that match an identity in its role, narrowest first."""
     everyone = [f"everyone:{name}" for name in _role_names(role)]
     return tuple(dict.fromkeys([*parties_of(identity, role), *everyone, "everyone"]))
+
+
+@lru_cache(maxsize=4096)
+def subjects_of_custodian(identity: IdentityName, role: Role) -> tuple[str, ...]:
+    """Returns what `subjects_of` does for an identity of a twin's custodian."""
+    own = [f"{CUSTODIAN}:{name}" for name in _role_names(role)]
+    return tuple(dict.fromkeys([*subjects_of(identity, role), *own, CUSTODIAN]))
 
 
 @lru_cache(maxsize=4096)
@@ -126,6 +138,7 @@ _SUBJECT = re.compile(
     rf"everyone(?::(?P<any_role>{_ROLES}))?"
     rf"|member:(?P<member>{_NAME})(?::(?P<role>{_ROLES}))?"
     rf"|identity:(?P<identity>{_NAME}/{_NAME})"
+    rf"|{CUSTODIAN}(?::(?P<custodian_role>{_ROLES}))?"
 )
 
 
@@ -296,7 +309,10 @@ def read_sign_off(message: access_pb2.SignOff, limits: Limits) -> SignOff:
 
 def protocol_of(subjects: Iterable[str], permissions: Iterable[int] = ()) -> int:
     """Returns the first protocol version that has these valid subjects and wire permissions."""
-    names_delegates = any(Subject.parse(text).role is Role.DELEGATE for text in subjects)
+    parsed = [Subject.parse(text) for text in subjects]
+    if any(each.of_custodian for each in parsed):
+        return 3
+    names_delegates = any(each.role is Role.DELEGATE for each in parsed)
     return 2 if names_delegates or access_pb2.PERMISSION_CORRECT in permissions else 1
 
 

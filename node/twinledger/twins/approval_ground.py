@@ -1,7 +1,7 @@
 """The ground of an approval: what its approvers saw, and what must not change while it waits.
 
-That is each twin's owner, model, policy, fleet rules and the rules that bind it. Values, samples
-and versions are no part of it, or a device would void every approval of its twin.
+That is each twin's owner, model, policy, fleet rules, custody and the rules that bind it. Values,
+samples and versions are no part of it, or a device would void every approval of its twin.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
 from twinledger.twins.approvals import Answer, ApprovalRecord
+from twinledger.twins.custody import custody_key
 from twinledger.twins.fleets import encode_fleet, fleet_of_twin
 from twinledger.twins.policy import policy_key
 from twinledger.twins.reading import find_twin
@@ -38,7 +39,9 @@ def _terms(state: StateView, twin_id: TwinId) -> bytes:
         return encode(None)
     policy, fleet = state.get(policy_key(twin_id)), encode_fleet(fleet_of_twin(state, twin))
     binding: list[CanonicalValue] = [*binding_rules(state, twin)]
-    return encode([twin.owner, twin.model, twin.retired, policy, fleet, binding])
+    terms: list[CanonicalValue] = [twin.owner, twin.model, twin.retired, policy, fleet, binding]
+    custody = state.get(custody_key(twin_id))
+    return encode(terms if custody is None else [*terms, custody])
 
 
 def signer_of(state: StateView, answer: Answer, time_us: int) -> IdentityRecord | None:
@@ -55,5 +58,7 @@ def outdated(state: StateView, approval: ApprovalRecord, time_us: int) -> str:
         return f"{approval.asked.identity}, who asked, can no longer sign with the same key"
     if ground_of(state, approval.twins, approval.salt) != approval.ground:
         twins = approval.twins[0] if len(approval.twins) == 1 else "one of its twins"
+        if any(state.get(custody_key(each)) is not None for each in approval.twins):
+            return f"the custody, owner, model, access rules or rules of {twins} have changed"
         return f"the owner, model, access rules or rules of {twins} have changed, or it was retired"
     return ""

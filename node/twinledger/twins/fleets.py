@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import CountedState, StateDraft, StateView, decode_leaf
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import FleetRule
+from twinledger.twins.custody import CUSTODY_TALLY, custodian_of
 from twinledger.twins.models.records import CHECKED_PREFIX, find_model
 from twinledger.twins.policy import NO_POLICY, Policy, load_policy
 from twinledger.twins.records import TwinRecord
@@ -91,9 +92,9 @@ def fleet_of_twin(state: StateView, twin: TwinRecord) -> dict[str, Policy]:
 
 
 def load_access(state: StateView, twin: TwinRecord, time_us: int) -> Access:
-    """Returns what decides on access to a twin: its policy, with its owner's fleet rules."""
-    policy = load_policy(state, twin.twin_id)
-    return Access(twin.owner, policy.with_fleet(fleet_of_twin(state, twin), time_us), time_us)
+    """Returns what decides on access to a twin: its policy, fleet rules and custodian."""
+    policy = load_policy(state, twin.twin_id).with_fleet(fleet_of_twin(state, twin), time_us)
+    return Access(twin.owner, policy, time_us, custodian_of(state, twin))
 
 
 def charged_access(
@@ -103,15 +104,16 @@ def charged_access(
 
     Tallies are cached, so an owner without fleet rules costs no read.
     """
-    key = fleet_key(twin.owner)
+    key, policy = fleet_key(twin.owner), load_policy(state, twin.twin_id)
+    custodian = custodian_of(state, twin) if state.tally(CUSTODY_TALLY) else None
     if not state.tally(key):
-        return Access(twin.owner, load_policy(state, twin.twin_id), time_us)
+        return Access(twin.owner, policy, time_us, custodian)
     raw = state.get(key) or encode_fleet({})
     models = len(decode_fleet(raw))
     budget.charge(_FLEET_WORK + _MODEL_WORK * models + len(raw) // _BYTES_PER_WORK)
     fleet = fleet_of_twin(state, twin)
     budget.charge(_RULE_WORK * sum([rules.size for rules in fleet.values()]))
-    return Access(twin.owner, load_policy(state, twin.twin_id).with_fleet(fleet, time_us), time_us)
+    return Access(twin.owner, policy.with_fleet(fleet, time_us), time_us, custodian)
 
 
 def with_model_rules(fleet: Mapping[str, Policy], model: str, rules: Policy) -> dict[str, Policy]:

@@ -52,7 +52,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
-from twinledger.twins import approvals, commands, tallies
+from twinledger.twins import approvals, commands, custody, tallies
 from twinledger.twins.content import records as contents
 from twinledger.twins.fleets import FLEETS, decode_fleet
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
@@ -481,6 +481,19 @@ TABLE = KindTable(
     _state_leaf(terms.FORMER_FLEETS, Readers.NOBODY_ELSE),
     _of_rule_and_twin(notices.UNSEEN, notices.decode_unseen),
     _of_rule_and_twin(progress.SKIPPED, progress.decode_skipped),
+    StateLeafKind(
+        prefix=custody.CUSTODY,
+        readers=Readers.TWIN_READERS,
+        decode=lambda _, raw: custody.CustodyRecord.decode(raw),
+        count=lambda state, _key, _raw: _count_record(state, custody.CUSTODY_TALLY, b""),
+        proves_gaps=True,
+    ),
+    StateLeafKind(
+        prefix=custody.ENTRIES,
+        readers=Readers.TWIN_READERS,
+        decode=lambda _, raw: custody.CustodyEntry.decode(raw),
+        part=custody.twin_of_entry,
+    ),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 

@@ -20,6 +20,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``private/ID``: the bytes of the records of a twin's private series;
 * ``private/ID/telemetry/PATH``: the private series at or below a path, which may be empty. With a
   ``/`` appended: the one at that very path, and its erased bindings;
+* ``custody``: the twins with a record of their custody;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 

@@ -176,8 +176,9 @@ class Visibility(Generic[State_co]):
             return field in KINDS
         operation = getattr(message, field)
         twin_id = getattr(operation, "source_id", None) or operation.twin_id
-        is_buyer = message.transfer_twin.new_owner == self.reader.member
-        if twin_id in own or (is_buyer and self.reader.role in KEEPERS):
+        taker = message.transfer_twin.new_owner or message.hand_over.receiver
+        is_party = self.reader.member in (taker, message.hand_over.giver)
+        if twin_id in own or (is_party and self.reader.role in KEEPERS):
             return True
         return self.knows(twin_id) and disclose(message, self) == message
 
@@ -196,11 +197,11 @@ class Visibility(Generic[State_co]):
 
     def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
         """Returns whether the caller administers a rule's path or is one of its subjects."""
-        return (
-            self.whole
-            or any(_names_reader(text, self.reader) for text in subjects)
-            or self._may(twin_id, Permission.ADMINISTER, path)
-        )
+        if self.whole:
+            return True
+        access, reader = self._find(twin_id), self.reader
+        own = access.subjects(reader) if access else subjects_of(reader.identity, reader.role)
+        return any(it in own for it in subjects) or self._may(twin_id, Permission.ADMINISTER, path)
 
     def _may(self, twin_id: TwinId, permission: Permission, path: str) -> bool:
         access = self._find(twin_id)
@@ -219,7 +220,3 @@ def sees_detail(reader: IdentityRecord, author: str) -> bool:
     Having sent the transaction is not enough: anybody who has its bytes can send them again.
     """
     return reader.identity == author or reader.role in READ_ALL
-
-
-def _names_reader(text: str, reader: IdentityRecord) -> bool:
-    return text in subjects_of(reader.identity, reader.role)

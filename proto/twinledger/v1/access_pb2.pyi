@@ -105,7 +105,8 @@ class AccessRule(google.protobuf.message.Message):
     """
     subject: builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
-    identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor.
+    identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor. Under protocol 3
+    also custodian and custodian:ROLE, for the member that has the twin's thing at the time.
     """
     effect: global___Effect.ValueType
     """Whether the permissions are granted or revoked."""

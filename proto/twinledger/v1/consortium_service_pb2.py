@@ -27,9 +27,10 @@ from twinledger.v1 import ledger_service_pb2 as twinledger_dot_v1_dot_ledger__se
 from twinledger.v1 import model_pb2 as twinledger_dot_v1_dot_model__pb2
 from twinledger.v1 import operation_pb2 as twinledger_dot_v1_dot_operation__pb2
 from twinledger.v1 import twin_service_pb2 as twinledger_dot_v1_dot_twin__service__pb2
+from twinledger.v1 import value_pb2 as twinledger_dot_v1_dot_value__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\"twinledger/v1/ledger_service.proto\x1a\x19twinledger/v1/model.proto\x1a\x1dtwinledger/v1/operation.proto\x1a twinledger/v1/twin_service.proto\"\xcc\x01\n\nNodeRecord\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x13\n\x0bwitness_key\x18\x05 \x01(\x0c\x12\x0f\n\x07log_key\x18\x06 \x01(\x0c\x12\x34\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x14\n\x0c\x64isqualified\x18\x08 \x01(\x08\"@\n\x06Member\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05nodes\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.NodeRecord\"\x99\x01\n\x0eIdentityRecord\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12!\n\x04role\x18\x03 \x01(\x0e\x32\x13.twinledger.v1.Role\x12\x0f\n\x07revoked\x18\x04 \x01(\x08\x12\x15\n\rvalid_from_us\x18\x05 \x01(\x03\x12\x16\n\x0evalid_until_us\x18\x06 \x01(\x03\"\x16\n\x14GetConsortiumRequest\"\xa8\x01\n\x15GetConsortiumResponse\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x07members\x18\x03 \x03(\x0b\x32\x15.twinledger.v1.Member\x12\x0e\n\x06height\x18\x04 \x01(\x04\x12\x0e\n\x06record\x18\x05 \x01(\x0c\x12\x10\n\x08protocol\x18\x06 \x01(\x0c\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\"@\n\x14ListProposalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x15\n\rbefore_number\x18\x02 \x01(\x04\"\x8c\x01\n\x15ListProposalsResponse\x12\x30\n\tproposals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ProposalRecord\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\x12\x15\n\rblock_time_us\x18\x04 \x01(\x03\"0\n\x0eProposalRecord\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\"R\n\x15ListIdentitiesRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x16\n\x0e\x61\x66ter_identity\x18\x03 \x01(\t\"x\n\x16ListIdentitiesResponse\x12\x31\n\nidentities\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.IdentityRecord\x12\x1b\n\x13next_after_identity\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\"Y\n\x0bModelRecord\x12#\n\x05model\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Model\x12%\n\x06origin\x18\x02 \x01(\x0b\x32\x15.twinledger.v1.Origin\"#\n\x0fGetModelRequest\x12\x10\n\x08model_id\x18\x01 \x01(\t\">\n\x10GetModelResponse\x12*\n\x06record\x18\x01 \x01(\x0b\x32\x1a.twinledger.v1.ModelRecord\"H\n\x11ListModelsRequest\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x10\n\x08\x61\x66ter_id\x18\x03 \x01(\t\"h\n\x12ListModelsResponse\x12+\n\x07records\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.ModelRecord\x12\x15\n\rnext_after_id\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\"X\n\x10ListRulesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\r\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\nafter_name\x18\x04 \x01(\t\"-\n\x0fRuleStateRecord\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"b\n\x11ListRulesResponse\x12/\n\x07records\x18\x01 \x03(\x0b\x32\x1e.twinledger.v1.RuleStateRecord\x12\x0c\n\x04more\x18\x02 \x01(\x08\x12\x0e\n\x06height\x18\x03 \x01(\x04\"S\n\x14ListApprovalsRequest\x12\x11\n\topen_only\x18\x01 \x01(\x08\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x15\n\rbefore_number\x18\x03 \x01(\x04\"J\n\x0eListedApproval\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\x12\x18\n\x10waits_for_caller\x18\x03 \x01(\x08\"u\n\x15ListApprovalsResponse\x12\x30\n\tapprovals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ListedApproval\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\"b\n\x16PreviewApprovalRequest\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x12\n\noperations\x18\x02 \x03(\x0c\x12\x0f\n\x07parties\x18\x03 \x03(\t\x12\x13\n\x0brecord_only\x18\x04 \x01(\x08\"<\n\rBindingChange\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0c\n\x04\x65nds\x18\x03 \x01(\x08\"\xac\x02\n\x17PreviewApprovalResponse\x12/\n\x08\x61pproval\x18\x01 \x01(\x0b\x32\x1d.twinledger.v1.ListedApproval\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x10\n\x08outdated\x18\x03 \x01(\t\x12\x33\n\nsimulation\x18\x04 \x01(\x0b\x32\x1f.twinledger.v1.SimulateResponse\x12\x35\n\x0f\x62inding_changes\x18\x05 \x03(\x0b\x32\x1c.twinledger.v1.BindingChange\x12\x0f\n\x07parties\x18\x06 \x03(\t\x12\x10\n\x08required\x18\x07 \x01(\r\x12\x16\n\x0eunreadable_for\x18\x08 \x03(\t\x12\x17\n\x0fsimulated_alone\x18\t \x01(\x08\x32\xd8\x05\n\x11\x43onsortiumService\x12Z\n\rGetConsortium\x12#.twinledger.v1.GetConsortiumRequest\x1a$.twinledger.v1.GetConsortiumResponse\x12Z\n\rListProposals\x12#.twinledger.v1.ListProposalsRequest\x1a$.twinledger.v1.ListProposalsResponse\x12]\n\x0eListIdentities\x12$.twinledger.v1.ListIdentitiesRequest\x1a%.twinledger.v1.ListIdentitiesResponse\x12K\n\x08GetModel\x12\x1e.twinledger.v1.GetModelRequest\x1a\x1f.twinledger.v1.GetModelResponse\x12Q\n\nListModels\x12 .twinledger.v1.ListModelsRequest\x1a!.twinledger.v1.ListModelsResponse\x12N\n\tListRules\x12\x1f.twinledger.v1.ListRulesRequest\x1a .twinledger.v1.ListRulesResponse\x12Z\n\rListApprovals\x12#.twinledger.v1.ListApprovalsRequest\x1a$.twinledger.v1.ListApprovalsResponse\x12`\n\x0fPreviewApproval\x12%.twinledger.v1.PreviewApprovalRequest\x1a&.twinledger.v1.PreviewApprovalResponseBFB\x16\x43onsortiumServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\"twinledger/v1/ledger_service.proto\x1a\x19twinledger/v1/model.proto\x1a\x1dtwinledger/v1/operation.proto\x1a twinledger/v1/twin_service.proto\x1a\x19twinledger/v1/value.proto\"\xcc\x01\n\nNodeRecord\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cpeer_address\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\r\n\x05voter\x18\x04 \x01(\x08\x12\x13\n\x0bwitness_key\x18\x05 \x01(\x0c\x12\x0f\n\x07log_key\x18\x06 \x01(\x0c\x12\x34\n\x0c\x63\x65rtificates\x18\x07 \x03(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x14\n\x0c\x64isqualified\x18\x08 \x01(\x08\"@\n\x06Member\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05nodes\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.NodeRecord\"\x99\x01\n\x0eIdentityRecord\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12!\n\x04role\x18\x03 \x01(\x0e\x32\x13.twinledger.v1.Role\x12\x0f\n\x07revoked\x18\x04 \x01(\x08\x12\x15\n\rvalid_from_us\x18\x05 \x01(\x03\x12\x16\n\x0evalid_until_us\x18\x06 \x01(\x03\"\x16\n\x14GetConsortiumRequest\"\xa8\x01\n\x15GetConsortiumResponse\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x07members\x18\x03 \x03(\x0b\x32\x15.twinledger.v1.Member\x12\x0e\n\x06height\x18\x04 \x01(\x04\x12\x0e\n\x06record\x18\x05 \x01(\x0c\x12\x10\n\x08protocol\x18\x06 \x01(\x0c\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\"@\n\x14ListProposalsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x15\n\rbefore_number\x18\x02 \x01(\x04\"\x8c\x01\n\x15ListProposalsResponse\x12\x30\n\tproposals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ProposalRecord\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\x12\x15\n\rblock_time_us\x18\x04 \x01(\x03\"0\n\x0eProposalRecord\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\"R\n\x15ListIdentitiesRequest\x12\x0e\n\x06member\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x16\n\x0e\x61\x66ter_identity\x18\x03 \x01(\t\"x\n\x16ListIdentitiesResponse\x12\x31\n\nidentities\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.IdentityRecord\x12\x1b\n\x13next_after_identity\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\"Y\n\x0bModelRecord\x12#\n\x05model\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.Model\x12%\n\x06origin\x18\x02 \x01(\x0b\x32\x15.twinledger.v1.Origin\"#\n\x0fGetModelRequest\x12\x10\n\x08model_id\x18\x01 \x01(\t\">\n\x10GetModelResponse\x12*\n\x06record\x18\x01 \x01(\x0b\x32\x1a.twinledger.v1.ModelRecord\"H\n\x11ListModelsRequest\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x10\n\x08\x61\x66ter_id\x18\x03 \x01(\t\"h\n\x12ListModelsResponse\x12+\n\x07records\x18\x01 \x03(\x0b\x32\x1a.twinledger.v1.ModelRecord\x12\x15\n\rnext_after_id\x18\x02 \x01(\t\x12\x0e\n\x06height\x18\x03 \x01(\x04\"X\n\x10ListRulesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\r\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\nafter_name\x18\x04 \x01(\t\"-\n\x0fRuleStateRecord\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"b\n\x11ListRulesResponse\x12/\n\x07records\x18\x01 \x03(\x0b\x32\x1e.twinledger.v1.RuleStateRecord\x12\x0c\n\x04more\x18\x02 \x01(\x08\x12\x0e\n\x06height\x18\x03 \x01(\x04\"S\n\x14ListApprovalsRequest\x12\x11\n\topen_only\x18\x01 \x01(\x08\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x15\n\rbefore_number\x18\x03 \x01(\x04\"J\n\x0eListedApproval\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06record\x18\x02 \x01(\x0c\x12\x18\n\x10waits_for_caller\x18\x03 \x01(\x08\"u\n\x15ListApprovalsResponse\x12\x30\n\tapprovals\x18\x01 \x03(\x0b\x32\x1d.twinledger.v1.ListedApproval\x12\x1a\n\x12next_before_number\x18\x02 \x01(\x04\x12\x0e\n\x06height\x18\x03 \x01(\x04\"b\n\x16PreviewApprovalRequest\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x12\n\noperations\x18\x02 \x03(\x0c\x12\x0f\n\x07parties\x18\x03 \x03(\t\x12\x13\n\x0brecord_only\x18\x04 \x01(\x08\"<\n\rBindingChange\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0c\n\x04\x65nds\x18\x03 \x01(\x08\"\xde\x02\n\x17PreviewApprovalResponse\x12/\n\x08\x61pproval\x18\x01 \x01(\x0b\x32\x1d.twinledger.v1.ListedApproval\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\x10\n\x08outdated\x18\x03 \x01(\t\x12\x33\n\nsimulation\x18\x04 \x01(\x0b\x32\x1f.twinledger.v1.SimulateResponse\x12\x35\n\x0f\x62inding_changes\x18\x05 \x03(\x0b\x32\x1c.twinledger.v1.BindingChange\x12\x0f\n\x07parties\x18\x06 \x03(\t\x12\x10\n\x08required\x18\x07 \x01(\r\x12\x16\n\x0eunreadable_for\x18\x08 \x03(\t\x12\x17\n\x0fsimulated_alone\x18\t \x01(\x08\x12\x30\n\nconditions\x18\n \x03(\x0b\x32\x1c.twinledger.v1.TwinCondition\"\xea\x01\n\rTwinCondition\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12!\n\x04twin\x18\x02 \x01(\x0b\x32\x13.twinledger.v1.Twin\x12(\n\x06\x61larms\x18\x03 \x03(\x0b\x32\x18.twinledger.v1.OpenAlarm\x12\x19\n\x11has_hidden_alarms\x18\x04 \x01(\x08\x12\x14\n\x0c\x61larm_height\x18\x05 \x01(\x04\x12\x1b\n\x13unchecked_before_us\x18\x06 \x01(\x03\x12\x19\n\x11has_mirror_alarms\x18\x07 \x01(\x08\x12\x12\n\nparts_left\x18\x08 \x03(\t\"o\n\tOpenAlarm\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05\x63ount\x18\x02 \x01(\r\x12\x10\n\x08\x66irst_us\x18\x03 \x01(\x03\x12#\n\x05value\x18\x04 \x01(\x0b\x32\x14.twinledger.v1.Value\x12\x0e\n\x06height\x18\x05 \x01(\x04\x32\xd8\x05\n\x11\x43onsortiumService\x12Z\n\rGetConsortium\x12#.twinledger.v1.GetConsortiumRequest\x1a$.twinledger.v1.GetConsortiumResponse\x12Z\n\rListProposals\x12#.twinledger.v1.ListProposalsRequest\x1a$.twinledger.v1.ListProposalsResponse\x12]\n\x0eListIdentities\x12$.twinledger.v1.ListIdentitiesRequest\x1a%.twinledger.v1.ListIdentitiesResponse\x12K\n\x08GetModel\x12\x1e.twinledger.v1.GetModelRequest\x1a\x1f.twinledger.v1.GetModelResponse\x12Q\n\nListModels\x12 .twinledger.v1.ListModelsRequest\x1a!.twinledger.v1.ListModelsResponse\x12N\n\tListRules\x12\x1f.twinledger.v1.ListRulesRequest\x1a .twinledger.v1.ListRulesResponse\x12Z\n\rListApprovals\x12#.twinledger.v1.ListApprovalsRequest\x1a$.twinledger.v1.ListApprovalsResponse\x12`\n\x0fPreviewApproval\x12%.twinledger.v1.PreviewApprovalRequest\x1a&.twinledger.v1.PreviewApprovalResponseBFB\x16\x43onsortiumServiceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,54 +38,58 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.consortium_se
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\026ConsortiumServiceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_NODERECORD']._serialized_start=218
-  _globals['_NODERECORD']._serialized_end=422
-  _globals['_MEMBER']._serialized_start=424
-  _globals['_MEMBER']._serialized_end=488
-  _globals['_IDENTITYRECORD']._serialized_start=491
-  _globals['_IDENTITYRECORD']._serialized_end=644
-  _globals['_GETCONSORTIUMREQUEST']._serialized_start=646
-  _globals['_GETCONSORTIUMREQUEST']._serialized_end=668
-  _globals['_GETCONSORTIUMRESPONSE']._serialized_start=671
-  _globals['_GETCONSORTIUMRESPONSE']._serialized_end=839
-  _globals['_LISTPROPOSALSREQUEST']._serialized_start=841
-  _globals['_LISTPROPOSALSREQUEST']._serialized_end=905
-  _globals['_LISTPROPOSALSRESPONSE']._serialized_start=908
-  _globals['_LISTPROPOSALSRESPONSE']._serialized_end=1048
-  _globals['_PROPOSALRECORD']._serialized_start=1050
-  _globals['_PROPOSALRECORD']._serialized_end=1098
-  _globals['_LISTIDENTITIESREQUEST']._serialized_start=1100
-  _globals['_LISTIDENTITIESREQUEST']._serialized_end=1182
-  _globals['_LISTIDENTITIESRESPONSE']._serialized_start=1184
-  _globals['_LISTIDENTITIESRESPONSE']._serialized_end=1304
-  _globals['_MODELRECORD']._serialized_start=1306
-  _globals['_MODELRECORD']._serialized_end=1395
-  _globals['_GETMODELREQUEST']._serialized_start=1397
-  _globals['_GETMODELREQUEST']._serialized_end=1432
-  _globals['_GETMODELRESPONSE']._serialized_start=1434
-  _globals['_GETMODELRESPONSE']._serialized_end=1496
-  _globals['_LISTMODELSREQUEST']._serialized_start=1498
-  _globals['_LISTMODELSREQUEST']._serialized_end=1570
-  _globals['_LISTMODELSRESPONSE']._serialized_start=1572
-  _globals['_LISTMODELSRESPONSE']._serialized_end=1676
-  _globals['_LISTRULESREQUEST']._serialized_start=1678
-  _globals['_LISTRULESREQUEST']._serialized_end=1766
-  _globals['_RULESTATERECORD']._serialized_start=1768
-  _globals['_RULESTATERECORD']._serialized_end=1813
-  _globals['_LISTRULESRESPONSE']._serialized_start=1815
-  _globals['_LISTRULESRESPONSE']._serialized_end=1913
-  _globals['_LISTAPPROVALSREQUEST']._serialized_start=1915
-  _globals['_LISTAPPROVALSREQUEST']._serialized_end=1998
-  _globals['_LISTEDAPPROVAL']._serialized_start=2000
-  _globals['_LISTEDAPPROVAL']._serialized_end=2074
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=2076
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=2193
-  _globals['_PREVIEWAPPROVALREQUEST']._serialized_start=2195
-  _globals['_PREVIEWAPPROVALREQUEST']._serialized_end=2293
-  _globals['_BINDINGCHANGE']._serialized_start=2295
-  _globals['_BINDINGCHANGE']._serialized_end=2355
-  _globals['_PREVIEWAPPROVALRESPONSE']._serialized_start=2358
-  _globals['_PREVIEWAPPROVALRESPONSE']._serialized_end=2658
-  _globals['_CONSORTIUMSERVICE']._serialized_start=2661
-  _globals['_CONSORTIUMSERVICE']._serialized_end=3389
+  _globals['_NODERECORD']._serialized_start=245
+  _globals['_NODERECORD']._serialized_end=449
+  _globals['_MEMBER']._serialized_start=451
+  _globals['_MEMBER']._serialized_end=515
+  _globals['_IDENTITYRECORD']._serialized_start=518
+  _globals['_IDENTITYRECORD']._serialized_end=671
+  _globals['_GETCONSORTIUMREQUEST']._serialized_start=673
+  _globals['_GETCONSORTIUMREQUEST']._serialized_end=695
+  _globals['_GETCONSORTIUMRESPONSE']._serialized_start=698
+  _globals['_GETCONSORTIUMRESPONSE']._serialized_end=866
+  _globals['_LISTPROPOSALSREQUEST']._serialized_start=868
+  _globals['_LISTPROPOSALSREQUEST']._serialized_end=932
+  _globals['_LISTPROPOSALSRESPONSE']._serialized_start=935
+  _globals['_LISTPROPOSALSRESPONSE']._serialized_end=1075
+  _globals['_PROPOSALRECORD']._serialized_start=1077
+  _globals['_PROPOSALRECORD']._serialized_end=1125
+  _globals['_LISTIDENTITIESREQUEST']._serialized_start=1127
+  _globals['_LISTIDENTITIESREQUEST']._serialized_end=1209
+  _globals['_LISTIDENTITIESRESPONSE']._serialized_start=1211
+  _globals['_LISTIDENTITIESRESPONSE']._serialized_end=1331
+  _globals['_MODELRECORD']._serialized_start=1333
+  _globals['_MODELRECORD']._serialized_end=1422
+  _globals['_GETMODELREQUEST']._serialized_start=1424
+  _globals['_GETMODELREQUEST']._serialized_end=1459
+  _globals['_GETMODELRESPONSE']._serialized_start=1461
+  _globals['_GETMODELRESPONSE']._serialized_end=1523
+  _globals['_LISTMODELSREQUEST']._serialized_start=1525
+  _globals['_LISTMODELSREQUEST']._serialized_end=1597
+  _globals['_LISTMODELSRESPONSE']._serialized_start=1599
+  _globals['_LISTMODELSRESPONSE']._serialized_end=1703
+  _globals['_LISTRULESREQUEST']._serialized_start=1705
+  _globals['_LISTRULESREQUEST']._serialized_end=1793
+  _globals['_RULESTATERECORD']._serialized_start=1795
+  _globals['_RULESTATERECORD']._serialized_end=1840
+  _globals['_LISTRULESRESPONSE']._serialized_start=1842
+  _globals['_LISTRULESRESPONSE']._serialized_end=1940
+  _globals['_LISTAPPROVALSREQUEST']._serialized_start=1942
+  _globals['_LISTAPPROVALSREQUEST']._serialized_end=2025
+  _globals['_LISTEDAPPROVAL']._serialized_start=2027
+  _globals['_LISTEDAPPROVAL']._serialized_end=2101
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=2103
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=2220
+  _globals['_PREVIEWAPPROVALREQUEST']._serialized_start=2222
+  _globals['_PREVIEWAPPROVALREQUEST']._serialized_end=2320
+  _globals['_BINDINGCHANGE']._serialized_start=2322
+  _globals['_BINDINGCHANGE']._serialized_end=2382
+  _globals['_PREVIEWAPPROVALRESPONSE']._serialized_start=2385
+  _globals['_PREVIEWAPPROVALRESPONSE']._serialized_end=2735
+  _globals['_TWINCONDITION']._serialized_start=2738
+  _globals['_TWINCONDITION']._serialized_end=2972
+  _globals['_OPENALARM']._serialized_start=2974
+  _globals['_OPENALARM']._serialized_end=3085
+  _globals['_CONSORTIUMSERVICE']._serialized_start=3088
+  _globals['_CONSORTIUMSERVICE']._serialized_end=3816
 # @@protoc_insertion_point(module_scope)

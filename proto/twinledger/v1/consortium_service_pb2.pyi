@@ -13,6 +13,7 @@ import twinledger.v1.ledger_service_pb2
 import twinledger.v1.model_pb2
 import twinledger.v1.operation_pb2
 import twinledger.v1.twin_service_pb2
+import twinledger.v1.value_pb2
 import typing
 
 DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
@@ -672,6 +673,7 @@ class PreviewApprovalResponse(google.protobuf.message.Message):
     REQUIRED_FIELD_NUMBER: builtins.int
     UNREADABLE_FOR_FIELD_NUMBER: builtins.int
     SIMULATED_ALONE_FIELD_NUMBER: builtins.int
+    CONDITIONS_FIELD_NUMBER: builtins.int
     height: builtins.int
     """The height it was read at."""
     outdated: builtins.str
@@ -702,6 +704,10 @@ class PreviewApprovalResponse(google.protobuf.message.Message):
     def unreadable_for(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """For a new one: the parties with identities that could not read it, as far as the caller may know."""
 
+    @property
+    def conditions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinCondition]:
+        """The condition of each twin that it hands over or sells."""
+
     def __init__(
         self,
         *,
@@ -714,8 +720,103 @@ class PreviewApprovalResponse(google.protobuf.message.Message):
         required: builtins.int = ...,
         unreadable_for: collections.abc.Iterable[builtins.str] | None = ...,
         simulated_alone: builtins.bool = ...,
+        conditions: collections.abc.Iterable[global___TwinCondition] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["approval", b"approval", "simulation", b"simulation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "binding_changes", b"binding_changes", "height", b"height", "outdated", b"outdated", "parties", b"parties", "required", b"required", "simulated_alone", b"simulated_alone", "simulation", b"simulation", "unreadable_for", b"unreadable_for"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "binding_changes", b"binding_changes", "conditions", b"conditions", "height", b"height", "outdated", b"outdated", "parties", b"parties", "required", b"required", "simulated_alone", b"simulated_alone", "simulation", b"simulation", "unreadable_for", b"unreadable_for"]) -> None: ...
 
 global___PreviewApprovalResponse = PreviewApprovalResponse
+
+@typing.final
+class TwinCondition(google.protobuf.message.Message):
+    """The condition of a twin that is handed over or sold, as far as the caller may see it. A receiver sees
+    what it will as the custodian or owner, once the present one has signed.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    TWIN_FIELD_NUMBER: builtins.int
+    ALARMS_FIELD_NUMBER: builtins.int
+    HAS_HIDDEN_ALARMS_FIELD_NUMBER: builtins.int
+    ALARM_HEIGHT_FIELD_NUMBER: builtins.int
+    UNCHECKED_BEFORE_US_FIELD_NUMBER: builtins.int
+    HAS_MIRROR_ALARMS_FIELD_NUMBER: builtins.int
+    PARTS_LEFT_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    has_hidden_alarms: builtins.bool
+    """Whether it has others, which the caller may not read."""
+    alarm_height: builtins.int
+    """The block that raised the newest of all those; 0 if there is none."""
+    unchecked_before_us: builtins.int
+    """If its history was pruned or is too long to search: the block time before which alarms were not
+    looked for. Else 0.
+    """
+    has_mirror_alarms: builtins.bool
+    """Whether a rule can open alarms on it that only a mirror knows, as on a private series."""
+    @property
+    def twin(self) -> twinledger.v1.twin_service_pb2.Twin:
+        """Its values. Absent for a part, and if the caller may read none."""
+
+    @property
+    def alarms(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___OpenAlarm]:
+        """Its open alarms that the ledger raised, by name."""
+
+    @property
+    def parts_left(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The parts that it contains and that would stay with the giver."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        twin: twinledger.v1.twin_service_pb2.Twin | None = ...,
+        alarms: collections.abc.Iterable[global___OpenAlarm] | None = ...,
+        has_hidden_alarms: builtins.bool = ...,
+        alarm_height: builtins.int = ...,
+        unchecked_before_us: builtins.int = ...,
+        has_mirror_alarms: builtins.bool = ...,
+        parts_left: collections.abc.Iterable[builtins.str] | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["twin", b"twin"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "twin", b"twin", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us"]) -> None: ...
+
+global___TwinCondition = TwinCondition
+
+@typing.final
+class OpenAlarm(google.protobuf.message.Message):
+    """The open alarms of one name."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: builtins.int
+    COUNT_FIELD_NUMBER: builtins.int
+    FIRST_US_FIELD_NUMBER: builtins.int
+    VALUE_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    name: builtins.str
+    """The events' name."""
+    count: builtins.int
+    """How many are open."""
+    first_us: builtins.int
+    """The time of the earliest; microseconds since 1970."""
+    height: builtins.int
+    """The block that raised the last one."""
+    @property
+    def value(self) -> twinledger.v1.value_pb2.Value:
+        """The value of the last one raised."""
+
+    def __init__(
+        self,
+        *,
+        name: builtins.str = ...,
+        count: builtins.int = ...,
+        first_us: builtins.int = ...,
+        value: twinledger.v1.value_pb2.Value | None = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["count", b"count", "first_us", b"first_us", "height", b"height", "name", b"name", "value", b"value"]) -> None: ...
+
+global___OpenAlarm = OpenAlarm

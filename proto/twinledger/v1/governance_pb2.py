@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etwinledger/v1/governance.proto\x12\rtwinledger.v1\"\xc7\x02\n\x07Propose\x12\x0e\n\x06ground\x18\x01 \x01(\x0c\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x32\n\x0c\x61\x64mit_member\x18\n \x01(\x0b\x32\x1a.twinledger.v1.AdmitMemberH\x00\x12\x34\n\rremove_member\x18\x0b \x01(\x0b\x32\x1b.twinledger.v1.RemoveMemberH\x00\x12\x32\n\x0c\x63hange_rules\x18\x0c \x01(\x0b\x32\x1a.twinledger.v1.ChangeRulesH\x00\x12\x38\n\x0f\x63hange_protocol\x18\r \x01(\x0b\x32\x1d.twinledger.v1.ChangeProtocolH\x00\x12:\n\x10grant_namespaces\x18\x0e \x01(\x0b\x32\x1e.twinledger.v1.GrantNamespacesH\x00\x42\x08\n\x06\x63hange\" \n\x0b\x41\x64mitMember\x12\x11\n\tjoin_file\x18\x01 \x01(\x0c\"\x1e\n\x0cRemoveMember\x12\x0e\n\x06member\x18\x01 \x01(\t\"`\n\x0b\x43hangeRules\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.RuleValue\x12(\n\x06limits\x18\x02 \x03(\x0b\x32\x18.twinledger.v1.RuleValue\"(\n\tRuleValue\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03\"<\n\x0e\x43hangeProtocol\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\x19\n\x11\x61\x63tivation_height\x18\x02 \x01(\x04\"5\n\x0fGrantNamespaces\x12\x12\n\nnamespaces\x18\x01 \x03(\t\x12\x0e\n\x06member\x18\x02 \x01(\t\"7\n\x04Vote\x12\x10\n\x08proposal\x18\x01 \x01(\x04\x12\x0c\n\x04plan\x18\x02 \x01(\x0c\x12\x0f\n\x07\x61pprove\x18\x03 \x01(\x08\"\x1c\n\x08Withdraw\x12\x10\n\x08proposal\x18\x01 \x01(\x04\"\x99\x03\n\nUpdateNode\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x19\n\x0cpeer_address\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x63lient_address\x18\x03 \x01(\tH\x01\x88\x01\x01\x12\x18\n\x0bwitness_key\x18\x04 \x01(\x0cH\x02\x88\x01\x01\x12\x14\n\x07log_key\x18\x05 \x01(\x0cH\x03\x88\x01\x01\x12\x37\n\x0f\x61\x64\x64_certificate\x18\x06 \x01(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x1f\n\x12remove_certificate\x18\x07 \x01(\x0cH\x04\x88\x01\x01\x12/\n\x0b\x65ndorsement\x18\x08 \x01(\x0b\x32\x1a.twinledger.v1.Endorsement\x12\x19\n\x11witness_key_proof\x18\t \x01(\x0c\x12\x15\n\rlog_key_proof\x18\n \x01(\x0c\x42\x0f\n\r_peer_addressB\x11\n\x0f_client_addressB\x0e\n\x0c_witness_keyB\n\n\x08_log_keyB\x15\n\x13_remove_certificate\"/\n\x0b\x45ndorsement\x12\r\n\x05\x61\x64min\x18\x01 \x01(\t\x12\x11\n\tsignature\x18\x02 \x01(\x0c\"6\n\x0fNodeCertificate\x12\x0b\n\x03\x64\x65r\x18\x01 \x01(\x0c\x12\x16\n\x0evalid_until_us\x18\x02 \x01(\x03\"b\n\x0bReplaceNode\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x11\n\tjoin_file\x18\x02 \x01(\x0c\x12/\n\x0b\x65ndorsement\x18\x03 \x01(\x0b\x32\x1a.twinledger.v1.Endorsement\"\"\n\x0eSubmitEvidence\x12\x10\n\x08\x65vidence\x18\x01 \x01(\x0c\x42?B\x0fGovernanceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etwinledger/v1/governance.proto\x12\rtwinledger.v1\"\x84\x03\n\x07Propose\x12\x0e\n\x06ground\x18\x01 \x01(\x0c\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x32\n\x0c\x61\x64mit_member\x18\n \x01(\x0b\x32\x1a.twinledger.v1.AdmitMemberH\x00\x12\x34\n\rremove_member\x18\x0b \x01(\x0b\x32\x1b.twinledger.v1.RemoveMemberH\x00\x12\x32\n\x0c\x63hange_rules\x18\x0c \x01(\x0b\x32\x1a.twinledger.v1.ChangeRulesH\x00\x12\x38\n\x0f\x63hange_protocol\x18\r \x01(\x0b\x32\x1d.twinledger.v1.ChangeProtocolH\x00\x12:\n\x10grant_namespaces\x18\x0e \x01(\x0b\x32\x1e.twinledger.v1.GrantNamespacesH\x00\x12;\n\x11release_sign_offs\x18\x0f \x01(\x0b\x32\x1e.twinledger.v1.ReleaseSignOffsH\x00\x42\x08\n\x06\x63hange\" \n\x0b\x41\x64mitMember\x12\x11\n\tjoin_file\x18\x01 \x01(\x0c\"\x1e\n\x0cRemoveMember\x12\x0e\n\x06member\x18\x01 \x01(\t\"`\n\x0b\x43hangeRules\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.twinledger.v1.RuleValue\x12(\n\x06limits\x18\x02 \x03(\x0b\x32\x18.twinledger.v1.RuleValue\"(\n\tRuleValue\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03\"<\n\x0e\x43hangeProtocol\x12\x0f\n\x07version\x18\x01 \x01(\r\x12\x19\n\x11\x61\x63tivation_height\x18\x02 \x01(\x04\"5\n\x0fGrantNamespaces\x12\x12\n\nnamespaces\x18\x01 \x03(\t\x12\x0e\n\x06member\x18\x02 \x01(\t\"!\n\x0fReleaseSignOffs\x12\x0e\n\x06member\x18\x01 \x01(\t\"7\n\x04Vote\x12\x10\n\x08proposal\x18\x01 \x01(\x04\x12\x0c\n\x04plan\x18\x02 \x01(\x0c\x12\x0f\n\x07\x61pprove\x18\x03 \x01(\x08\"\x1c\n\x08Withdraw\x12\x10\n\x08proposal\x18\x01 \x01(\x04\"\x99\x03\n\nUpdateNode\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x19\n\x0cpeer_address\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x63lient_address\x18\x03 \x01(\tH\x01\x88\x01\x01\x12\x18\n\x0bwitness_key\x18\x04 \x01(\x0cH\x02\x88\x01\x01\x12\x14\n\x07log_key\x18\x05 \x01(\x0cH\x03\x88\x01\x01\x12\x37\n\x0f\x61\x64\x64_certificate\x18\x06 \x01(\x0b\x32\x1e.twinledger.v1.NodeCertificate\x12\x1f\n\x12remove_certificate\x18\x07 \x01(\x0cH\x04\x88\x01\x01\x12/\n\x0b\x65ndorsement\x18\x08 \x01(\x0b\x32\x1a.twinledger.v1.Endorsement\x12\x19\n\x11witness_key_proof\x18\t \x01(\x0c\x12\x15\n\rlog_key_proof\x18\n \x01(\x0c\x42\x0f\n\r_peer_addressB\x11\n\x0f_client_addressB\x0e\n\x0c_witness_keyB\n\n\x08_log_keyB\x15\n\x13_remove_certificate\"/\n\x0b\x45ndorsement\x12\r\n\x05\x61\x64min\x18\x01 \x01(\t\x12\x11\n\tsignature\x18\x02 \x01(\x0c\"6\n\x0fNodeCertificate\x12\x0b\n\x03\x64\x65r\x18\x01 \x01(\x0c\x12\x16\n\x0evalid_until_us\x18\x02 \x01(\x03\"b\n\x0bReplaceNode\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x11\n\tjoin_file\x18\x02 \x01(\x0c\x12/\n\x0b\x65ndorsement\x18\x03 \x01(\x0b\x32\x1a.twinledger.v1.Endorsement\"\"\n\x0eSubmitEvidence\x12\x10\n\x08\x65vidence\x18\x01 \x01(\x0c\x42?B\x0fGovernanceProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,31 +33,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\017GovernanceProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
   _globals['_PROPOSE']._serialized_start=50
-  _globals['_PROPOSE']._serialized_end=377
-  _globals['_ADMITMEMBER']._serialized_start=379
-  _globals['_ADMITMEMBER']._serialized_end=411
-  _globals['_REMOVEMEMBER']._serialized_start=413
-  _globals['_REMOVEMEMBER']._serialized_end=443
-  _globals['_CHANGERULES']._serialized_start=445
-  _globals['_CHANGERULES']._serialized_end=541
-  _globals['_RULEVALUE']._serialized_start=543
-  _globals['_RULEVALUE']._serialized_end=583
-  _globals['_CHANGEPROTOCOL']._serialized_start=585
-  _globals['_CHANGEPROTOCOL']._serialized_end=645
-  _globals['_GRANTNAMESPACES']._serialized_start=647
-  _globals['_GRANTNAMESPACES']._serialized_end=700
-  _globals['_VOTE']._serialized_start=702
-  _globals['_VOTE']._serialized_end=757
-  _globals['_WITHDRAW']._serialized_start=759
-  _globals['_WITHDRAW']._serialized_end=787
-  _globals['_UPDATENODE']._serialized_start=790
-  _globals['_UPDATENODE']._serialized_end=1199
-  _globals['_ENDORSEMENT']._serialized_start=1201
-  _globals['_ENDORSEMENT']._serialized_end=1248
-  _globals['_NODECERTIFICATE']._serialized_start=1250
-  _globals['_NODECERTIFICATE']._serialized_end=1304
-  _globals['_REPLACENODE']._serialized_start=1306
-  _globals['_REPLACENODE']._serialized_end=1404
-  _globals['_SUBMITEVIDENCE']._serialized_start=1406
-  _globals['_SUBMITEVIDENCE']._serialized_end=1440
+  _globals['_PROPOSE']._serialized_end=438
+  _globals['_ADMITMEMBER']._serialized_start=440
+  _globals['_ADMITMEMBER']._serialized_end=472
+  _globals['_REMOVEMEMBER']._serialized_start=474
+  _globals['_REMOVEMEMBER']._serialized_end=504
+  _globals['_CHANGERULES']._serialized_start=506
+  _globals['_CHANGERULES']._serialized_end=602
+  _globals['_RULEVALUE']._serialized_start=604
+  _globals['_RULEVALUE']._serialized_end=644
+  _globals['_CHANGEPROTOCOL']._serialized_start=646
+  _globals['_CHANGEPROTOCOL']._serialized_end=706
+  _globals['_GRANTNAMESPACES']._serialized_start=708
+  _globals['_GRANTNAMESPACES']._serialized_end=761
+  _globals['_RELEASESIGNOFFS']._serialized_start=763
+  _globals['_RELEASESIGNOFFS']._serialized_end=796
+  _globals['_VOTE']._serialized_start=798
+  _globals['_VOTE']._serialized_end=853
+  _globals['_WITHDRAW']._serialized_start=855
+  _globals['_WITHDRAW']._serialized_end=883
+  _globals['_UPDATENODE']._serialized_start=886
+  _globals['_UPDATENODE']._serialized_end=1295
+  _globals['_ENDORSEMENT']._serialized_start=1297
+  _globals['_ENDORSEMENT']._serialized_end=1344
+  _globals['_NODECERTIFICATE']._serialized_start=1346
+  _globals['_NODECERTIFICATE']._serialized_end=1400
+  _globals['_REPLACENODE']._serialized_start=1402
+  _globals['_REPLACENODE']._serialized_end=1500
+  _globals['_SUBMITEVIDENCE']._serialized_start=1502
+  _globals['_SUBMITEVIDENCE']._serialized_end=1536
 # @@protoc_insertion_point(module_scope)

@@ -27,6 +27,7 @@ class Propose(google.protobuf.message.Message):
     CHANGE_RULES_FIELD_NUMBER: builtins.int
     CHANGE_PROTOCOL_FIELD_NUMBER: builtins.int
     GRANT_NAMESPACES_FIELD_NUMBER: builtins.int
+    RELEASE_SIGN_OFFS_FIELD_NUMBER: builtins.int
     ground: builtins.bytes
     """The hash of the state that the plan assumes, 32 bytes: docs/formats, "Proposals". The proposal
     is refused if the ledger's current ground differs.
@@ -53,6 +54,10 @@ class Propose(google.protobuf.message.Message):
     def grant_namespaces(self) -> global___GrantNamespaces:
         """Grants namespaces of models, or takes them back."""
 
+    @property
+    def release_sign_offs(self) -> global___ReleaseSignOffs:
+        """Protocol 3. Lets sign-offs be replaced without a removed member."""
+
     def __init__(
         self,
         *,
@@ -63,10 +68,11 @@ class Propose(google.protobuf.message.Message):
         change_rules: global___ChangeRules | None = ...,
         change_protocol: global___ChangeProtocol | None = ...,
         grant_namespaces: global___GrantNamespaces | None = ...,
+        release_sign_offs: global___ReleaseSignOffs | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "remove_member", b"remove_member"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "reason", b"reason", "remove_member", b"remove_member"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces"] | None: ...
+    def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "reason", b"reason", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces", "release_sign_offs"] | None: ...
 
 global___Propose = Propose
 
@@ -199,6 +205,24 @@ class GrantNamespaces(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["member", b"member", "namespaces", b"namespaces"]) -> None: ...
 
 global___GrantNamespaces = GrantNamespaces
+
+@typing.final
+class ReleaseSignOffs(google.protobuf.message.Message):
+    """Lets the remaining parties of each sign-off replace or delete it without a removed member."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MEMBER_FIELD_NUMBER: builtins.int
+    member: builtins.str
+    """The name of the removed member."""
+    def __init__(
+        self,
+        *,
+        member: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["member", b"member"]) -> None: ...
+
+global___ReleaseSignOffs = ReleaseSignOffs
 
 @typing.final
 class Vote(google.protobuf.message.Message):

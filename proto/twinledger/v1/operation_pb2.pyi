@@ -12,6 +12,7 @@ import google.protobuf.message
 import sys
 import twinledger.v1.access_pb2
 import twinledger.v1.content_pb2
+import twinledger.v1.custody_pb2
 import twinledger.v1.governance_pb2
 import twinledger.v1.model_pb2
 import twinledger.v1.private_series_pb2
@@ -141,6 +142,8 @@ class Operation(google.protobuf.message.Message):
     COMMIT_SEGMENT_FIELD_NUMBER: builtins.int
     SEAL_DAY_FIELD_NUMBER: builtins.int
     ANSWER_SEAL_FIELD_NUMBER: builtins.int
+    HAND_OVER_FIELD_NUMBER: builtins.int
+    REPORT_CUSTODY_FIELD_NUMBER: builtins.int
     @property
     def create_twin(self) -> global___CreateTwin:
         """Creates a twin."""
@@ -333,6 +336,14 @@ class Operation(google.protobuf.message.Message):
     def answer_seal(self) -> twinledger.v1.private_series_pb2.AnswerSeal:
         """Protocol 3. Confirms or disputes such a seal."""
 
+    @property
+    def hand_over(self) -> twinledger.v1.custody_pb2.HandOver:
+        """Protocol 3. Makes another member a twin's custodian."""
+
+    @property
+    def report_custody(self) -> twinledger.v1.custody_pb2.ReportCustody:
+        """Protocol 3. Records that a twin's custodian has lost it, or does not answer."""
+
     def __init__(
         self,
         *,
@@ -384,10 +395,12 @@ class Operation(google.protobuf.message.Message):
         commit_segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
         seal_day: twinledger.v1.private_series_pb2.SealDay | None = ...,
         answer_seal: twinledger.v1.private_series_pb2.AnswerSeal | None = ...,
+        hand_over: twinledger.v1.custody_pb2.HandOver | None = ...,
+        report_custody: twinledger.v1.custody_pb2.ReportCustody | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule", "bind_series", "unshare_series", "erase_series", "set_private_model", "commit_segment", "seal_day", "answer_seal"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule", "bind_series", "unshare_series", "erase_series", "set_private_model", "commit_segment", "seal_day", "answer_seal", "hand_over", "report_custody"] | None: ...
 
 global___Operation = Operation
 
@@ -1045,6 +1058,7 @@ class TransferTwin(google.protobuf.message.Message):
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
     NEW_OWNER_FIELD_NUMBER: builtins.int
     RULES_FIELD_NUMBER: builtins.int
+    KEEPS_CUSTODY_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin to transfer."""
     expected_version: builtins.int
@@ -1053,6 +1067,10 @@ class TransferTwin(google.protobuf.message.Message):
     """When it happened; microseconds since 1970. Absent: not stated."""
     new_owner: builtins.str
     """The new owner; it must differ from the current one."""
+    keeps_custody: builtins.bool
+    """Protocol 3. The seller, who must be the custodian, stays it. Otherwise a thing that the seller has
+    goes to the buyer.
+    """
     @property
     def rules(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Protocol 2. The versions of exactly the rules that follow the twin, ascending: acme/warranty@1.
@@ -1067,9 +1085,10 @@ class TransferTwin(google.protobuf.message.Message):
         observed_at_us: builtins.int | None = ...,
         new_owner: builtins.str = ...,
         rules: collections.abc.Iterable[builtins.str] | None = ...,
+        keeps_custody: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "keeps_custody", b"keeps_custody", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload
@@ -1278,17 +1297,21 @@ class Approve(google.protobuf.message.Message):
 
     APPROVAL_FIELD_NUMBER: builtins.int
     HASH_FIELD_NUMBER: builtins.int
+    RESERVATION_FIELD_NUMBER: builtins.int
     approval: builtins.int
     """The approval's number."""
     hash: builtins.bytes
     """The hash of what is approved, 32 bytes: docs/formats, "Approvals"."""
+    reservation: builtins.str
+    """Protocol 3. The approver's reservation, such as "lid dented": at most 1,000 bytes."""
     def __init__(
         self,
         *,
         approval: builtins.int = ...,
         hash: builtins.bytes = ...,
+        reservation: builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash", "reservation", b"reservation"]) -> None: ...
 
 global___Approve = Approve
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from twinledger.v1 import value_pb2 as twinledger_dot_v1_dot_value__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18twinledger/v1/rule.proto\x12\rtwinledger.v1\x1a\x19twinledger/v1/value.proto\"\x9f\x01\n\nExpression\x12\'\n\x07literal\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.ValueH\x00\x12\x0e\n\x04read\x18\x02 \x01(\tH\x00\x12\x12\n\x08variable\x18\x03 \x01(\tH\x00\x12\x0e\n\x04\x63\x61ll\x18\x04 \x01(\tH\x00\x12,\n\targuments\x18\x05 \x03(\x0b\x32\x19.twinledger.v1.ExpressionB\x06\n\x04kind\"\x8e\x02\n\x0eRuleDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x05model\x18\x02 \x01(\tH\x00\x12\x11\n\x07twin_id\x18\x03 \x01(\tH\x00\x12,\n\x07require\x18\x04 \x01(\x0b\x32\x19.twinledger.v1.ExpressionH\x01\x12+\n\x06\x64\x65rive\x18\x05 \x01(\x0b\x32\x19.twinledger.v1.AssignmentH\x01\x12#\n\x04when\x18\x06 \x01(\x0b\x32\x13.twinledger.v1.WhenH\x01\x12.\n\x06second\x18\x07 \x01(\x0b\x32\x1c.twinledger.v1.SecondEditionH\x02\x42\x07\n\x05scopeB\x06\n\x04kindB\t\n\x07\x65\x64ition\"C\n\rSecondEdition\x12\x10\n\x08subtypes\x18\x01 \x01(\x08\x12\x0f\n\x07\x66ollows\x18\x02 \x01(\x08\x12\x0f\n\x07parties\x18\x03 \x03(\t\"D\n\nAssignment\x12\x0c\n\x04path\x18\x01 \x01(\t\x12(\n\x05value\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.Expression\"\xad\x01\n\x04When\x12,\n\tcondition\x18\x01 \x01(\x0b\x32\x19.twinledger.v1.Expression\x12\x14\n\x0c\x64\x65\x61\x64_time_us\x18\x02 \x01(\x03\x12*\n\x07\x61\x63tions\x18\x03 \x03(\x0b\x32\x19.twinledger.v1.RuleAction\x12\x13\n\x0b\x64uration_us\x18\x04 \x01(\x03\x12\x0e\n\x06silent\x18\x05 \x03(\t\x12\x10\n\x08in_total\x18\x06 \x01(\x08\"\xca\x01\n\nRuleAction\x12\'\n\x03set\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.SetActionH\x00\x12)\n\x04send\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.SendActionH\x00\x12-\n\x06\x63reate\x18\x03 \x01(\x0b\x32\x1b.twinledger.v1.CreateActionH\x00\x12\x31\n\x0braise_event\x18\x04 \x01(\x0b\x32\x1a.twinledger.v1.RaiseActionH\x00\x42\x06\n\x04kind\"_\n\tSetAction\x12\x14\n\x0crelationship\x18\x01 \x01(\t\x12.\n\x0b\x61ssignments\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.Assignment\x12\x0c\n\x04\x65\x61\x63h\x18\x03 \x01(\x08\"|\n\nSendAction\x12\x14\n\x0crelationship\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12(\n\x05value\x18\x03 \x01(\x0b\x32\x19.twinledger.v1.Expression\x12\x12\n\ntimeout_us\x18\x04 \x01(\x03\x12\x0c\n\x04\x65\x61\x63h\x18\x05 \x01(\x08\"c\n\x0c\x43reateAction\x12\r\n\x05model\x18\x01 \x01(\t\x12\x14\n\x0crelationship\x18\x02 \x01(\t\x12.\n\x0b\x61ssignments\x18\x03 \x03(\x0b\x32\x19.twinledger.v1.Assignment\"E\n\x0bRaiseAction\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05value\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.Expression\"a\n\x07\x41\x64\x64Rule\x12\x31\n\ndefinition\x18\x01 \x01(\x0b\x32\x1d.twinledger.v1.RuleDefinition\x12\x0f\n\x07version\x18\x02 \x01(\r\x12\x12\n\noffered_to\x18\x03 \x03(\t\"+\n\nAcceptRule\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\r\"/\n\x0b\x44isableRule\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x12\n\neverywhere\x18\x02 \x01(\x08\",\n\x0bTriggerRule\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\"X\n\x07\x45ndRule\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x03 \x01(\x03H\x00\x88\x01\x01\x42\x11\n\x0f_observed_at_usB9B\tRuleProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18twinledger/v1/rule.proto\x12\rtwinledger.v1\x1a\x19twinledger/v1/value.proto\"\x9f\x01\n\nExpression\x12\'\n\x07literal\x18\x01 \x01(\x0b\x32\x14.twinledger.v1.ValueH\x00\x12\x0e\n\x04read\x18\x02 \x01(\tH\x00\x12\x12\n\x08variable\x18\x03 \x01(\tH\x00\x12\x0e\n\x04\x63\x61ll\x18\x04 \x01(\tH\x00\x12,\n\targuments\x18\x05 \x03(\x0b\x32\x19.twinledger.v1.ExpressionB\x06\n\x04kind\"\x8e\x02\n\x0eRuleDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x05model\x18\x02 \x01(\tH\x00\x12\x11\n\x07twin_id\x18\x03 \x01(\tH\x00\x12,\n\x07require\x18\x04 \x01(\x0b\x32\x19.twinledger.v1.ExpressionH\x01\x12+\n\x06\x64\x65rive\x18\x05 \x01(\x0b\x32\x19.twinledger.v1.AssignmentH\x01\x12#\n\x04when\x18\x06 \x01(\x0b\x32\x13.twinledger.v1.WhenH\x01\x12.\n\x06second\x18\x07 \x01(\x0b\x32\x1c.twinledger.v1.SecondEditionH\x02\x42\x07\n\x05scopeB\x06\n\x04kindB\t\n\x07\x65\x64ition\"s\n\rSecondEdition\x12\x10\n\x08subtypes\x18\x01 \x01(\x08\x12\x0f\n\x07\x66ollows\x18\x02 \x01(\x08\x12\x0f\n\x07parties\x18\x03 \x03(\t\x12\x10\n\x08protects\x18\x04 \x03(\t\x12\x1c\n\x14writes_without_grant\x18\x05 \x01(\x08\"D\n\nAssignment\x12\x0c\n\x04path\x18\x01 \x01(\t\x12(\n\x05value\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.Expression\"\xad\x01\n\x04When\x12,\n\tcondition\x18\x01 \x01(\x0b\x32\x19.twinledger.v1.Expression\x12\x14\n\x0c\x64\x65\x61\x64_time_us\x18\x02 \x01(\x03\x12*\n\x07\x61\x63tions\x18\x03 \x03(\x0b\x32\x19.twinledger.v1.RuleAction\x12\x13\n\x0b\x64uration_us\x18\x04 \x01(\x03\x12\x0e\n\x06silent\x18\x05 \x03(\t\x12\x10\n\x08in_total\x18\x06 \x01(\x08\"\xca\x01\n\nRuleAction\x12\'\n\x03set\x18\x01 \x01(\x0b\x32\x18.twinledger.v1.SetActionH\x00\x12)\n\x04send\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.SendActionH\x00\x12-\n\x06\x63reate\x18\x03 \x01(\x0b\x32\x1b.twinledger.v1.CreateActionH\x00\x12\x31\n\x0braise_event\x18\x04 \x01(\x0b\x32\x1a.twinledger.v1.RaiseActionH\x00\x42\x06\n\x04kind\"_\n\tSetAction\x12\x14\n\x0crelationship\x18\x01 \x01(\t\x12.\n\x0b\x61ssignments\x18\x02 \x03(\x0b\x32\x19.twinledger.v1.Assignment\x12\x0c\n\x04\x65\x61\x63h\x18\x03 \x01(\x08\"|\n\nSendAction\x12\x14\n\x0crelationship\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12(\n\x05value\x18\x03 \x01(\x0b\x32\x19.twinledger.v1.Expression\x12\x12\n\ntimeout_us\x18\x04 \x01(\x03\x12\x0c\n\x04\x65\x61\x63h\x18\x05 \x01(\x08\"c\n\x0c\x43reateAction\x12\r\n\x05model\x18\x01 \x01(\t\x12\x14\n\x0crelationship\x18\x02 \x01(\t\x12.\n\x0b\x61ssignments\x18\x03 \x03(\x0b\x32\x19.twinledger.v1.Assignment\"E\n\x0bRaiseAction\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x05value\x18\x02 \x01(\x0b\x32\x19.twinledger.v1.Expression\"a\n\x07\x41\x64\x64Rule\x12\x31\n\ndefinition\x18\x01 \x01(\x0b\x32\x1d.twinledger.v1.RuleDefinition\x12\x0f\n\x07version\x18\x02 \x01(\r\x12\x12\n\noffered_to\x18\x03 \x03(\t\"B\n\nAcceptRule\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\r\x12\x15\n\rgrants_writes\x18\x03 \x01(\x08\"/\n\x0b\x44isableRule\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x12\n\neverywhere\x18\x02 \x01(\x08\",\n\x0bTriggerRule\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\"X\n\x07\x45ndRule\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x03 \x01(\x03H\x00\x88\x01\x01\x42\x11\n\x0f_observed_at_usB9B\tRuleProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,29 +38,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RULEDEFINITION']._serialized_start=233
   _globals['_RULEDEFINITION']._serialized_end=503
   _globals['_SECONDEDITION']._serialized_start=505
-  _globals['_SECONDEDITION']._serialized_end=572
-  _globals['_ASSIGNMENT']._serialized_start=574
-  _globals['_ASSIGNMENT']._serialized_end=642
-  _globals['_WHEN']._serialized_start=645
-  _globals['_WHEN']._serialized_end=818
-  _globals['_RULEACTION']._serialized_start=821
-  _globals['_RULEACTION']._serialized_end=1023
-  _globals['_SETACTION']._serialized_start=1025
-  _globals['_SETACTION']._serialized_end=1120
-  _globals['_SENDACTION']._serialized_start=1122
-  _globals['_SENDACTION']._serialized_end=1246
-  _globals['_CREATEACTION']._serialized_start=1248
-  _globals['_CREATEACTION']._serialized_end=1347
-  _globals['_RAISEACTION']._serialized_start=1349
-  _globals['_RAISEACTION']._serialized_end=1418
-  _globals['_ADDRULE']._serialized_start=1420
-  _globals['_ADDRULE']._serialized_end=1517
-  _globals['_ACCEPTRULE']._serialized_start=1519
-  _globals['_ACCEPTRULE']._serialized_end=1562
-  _globals['_DISABLERULE']._serialized_start=1564
-  _globals['_DISABLERULE']._serialized_end=1611
-  _globals['_TRIGGERRULE']._serialized_start=1613
-  _globals['_TRIGGERRULE']._serialized_end=1657
-  _globals['_ENDRULE']._serialized_start=1659
-  _globals['_ENDRULE']._serialized_end=1747
+  _globals['_SECONDEDITION']._serialized_end=620
+  _globals['_ASSIGNMENT']._serialized_start=622
+  _globals['_ASSIGNMENT']._serialized_end=690
+  _globals['_WHEN']._serialized_start=693
+  _globals['_WHEN']._serialized_end=866
+  _globals['_RULEACTION']._serialized_start=869
+  _globals['_RULEACTION']._serialized_end=1071
+  _globals['_SETACTION']._serialized_start=1073
+  _globals['_SETACTION']._serialized_end=1168
+  _globals['_SENDACTION']._serialized_start=1170
+  _globals['_SENDACTION']._serialized_end=1294
+  _globals['_CREATEACTION']._serialized_start=1296
+  _globals['_CREATEACTION']._serialized_end=1395
+  _globals['_RAISEACTION']._serialized_start=1397
+  _globals['_RAISEACTION']._serialized_end=1466
+  _globals['_ADDRULE']._serialized_start=1468
+  _globals['_ADDRULE']._serialized_end=1565
+  _globals['_ACCEPTRULE']._serialized_start=1567
+  _globals['_ACCEPTRULE']._serialized_end=1633
+  _globals['_DISABLERULE']._serialized_start=1635
+  _globals['_DISABLERULE']._serialized_end=1682
+  _globals['_TRIGGERRULE']._serialized_start=1684
+  _globals['_TRIGGERRULE']._serialized_end=1728
+  _globals['_ENDRULE']._serialized_start=1730
+  _globals['_ENDRULE']._serialized_end=1818
 # @@protoc_insertion_point(module_scope)

@@ -124,13 +124,25 @@ class SecondEdition(google.protobuf.message.Message):
     SUBTYPES_FIELD_NUMBER: builtins.int
     FOLLOWS_FIELD_NUMBER: builtins.int
     PARTIES_FIELD_NUMBER: builtins.int
+    PROTECTS_FIELD_NUMBER: builtins.int
+    WRITES_WITHOUT_GRANT_FIELD_NUMBER: builtins.int
     subtypes: builtins.bool
     """Whether it also binds later versions of its registered model, and the subtypes of all those."""
     follows: builtins.bool
     """Whether it goes on binding a twin that is transferred or migrated."""
+    writes_without_grant: builtins.bool
+    """Protocol 3. Whether it sets the properties that it names on the twins that it binds, whatever
+    their access rules say. Whoever accepts it or buys such a twin must set grants_writes.
+    """
     @property
     def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The members whose admin or delegate must agree to its end: at most 4, distinct and ascending."""
+
+    @property
+    def protects(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Protocol 3. What only the parties together may change on the twins that it binds: some of
+        alarms, readings, results and settings, distinct and ascending. See docs/contracts.md.
+        """
 
     def __init__(
         self,
@@ -138,8 +150,10 @@ class SecondEdition(google.protobuf.message.Message):
         subtypes: builtins.bool = ...,
         follows: builtins.bool = ...,
         parties: collections.abc.Iterable[builtins.str] | None = ...,
+        protects: collections.abc.Iterable[builtins.str] | None = ...,
+        writes_without_grant: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["follows", b"follows", "parties", b"parties", "subtypes", b"subtypes"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["follows", b"follows", "parties", b"parties", "protects", b"protects", "subtypes", b"subtypes", "writes_without_grant", b"writes_without_grant"]) -> None: ...
 
 global___SecondEdition = SecondEdition
 
@@ -416,17 +430,21 @@ class AcceptRule(google.protobuf.message.Message):
 
     RULE_FIELD_NUMBER: builtins.int
     VERSION_FIELD_NUMBER: builtins.int
+    GRANTS_WRITES_FIELD_NUMBER: builtins.int
     rule: builtins.str
     """The rule's full name, member/name."""
     version: builtins.int
     """The version."""
+    grants_writes: builtins.bool
+    """Protocol 3. Must be true exactly if the version writes without a grant."""
     def __init__(
         self,
         *,
         rule: builtins.str = ...,
         version: builtins.int = ...,
+        grants_writes: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["rule", b"rule", "version", b"version"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["grants_writes", b"grants_writes", "rule", b"rule", "version", b"version"]) -> None: ...
 
 global___AcceptRule = AcceptRule
 

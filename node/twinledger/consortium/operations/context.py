@@ -44,10 +44,12 @@ class Context:
         details: The list to which operations add what the rules after them need
             (``twins.change.Detail``). None under protocol 1, and where no rule will run.
         protocol: The version under which the block is executed.
+        answers: In an approval: for each author, the height and the reservation of its answer.
     """
 
     __slots__ = (
         "agreed",
+        "answers",
         "authors",
         "budget",
         "chain_id",
@@ -80,7 +82,9 @@ class Context:
         *,
         rebuilding: bool = False,
         effect_id: bytes = b"",
+        answers: tuple[tuple[int, str], ...] = (),
     ) -> None:
+        self.answers: Final = answers
         self.chain_id: Final = chain_id
         self.agreed: Final = agreed
         self.height: Final = height
@@ -103,6 +107,7 @@ class Context:
         authors: tuple[IdentityRecord, ...],
         salt: bytes,
         budget: WorkBudget,
+        answers: tuple[tuple[int, str], ...] = (),
     ) -> Context:
         """Returns the context of an effect of this transaction, whose event is at `index`."""
         return Context(
@@ -119,6 +124,7 @@ class Context:
             self.details,
             self.protocol,
             effect_id=effect_id,
+            answers=answers,
         )
 
     @property

@@ -15,6 +15,7 @@ from twinledger.ledger.catalogue.client import CLIENT, EXCHANGE
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.connectors import CONNECTORS
 from twinledger.ledger.catalogue.content import CONTENT, HOLDERS
+from twinledger.ledger.catalogue.custody import CUSTODY, HANDING_OVER
 from twinledger.ledger.catalogue.entry import Entry
 from twinledger.ledger.catalogue.governance import GOVERNANCE, RECOVERY
 from twinledger.ledger.catalogue.identities import IDENTITIES
@@ -37,6 +38,8 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Commands": COMMANDS,
     "Rules": RULES,
     "Approvals": APPROVALS,
+    "Custody": CUSTODY,
+    "Before a hand-over is signed": HANDING_OVER,
     "Private values and files": CONTENT,
     "Private series": PRIVATE_SERIES,
     "Holders of private values and files": HOLDERS,
@@ -59,5 +62,5 @@ CATALOGUE: dict[Code, Entry] = {
 
 REJECTIONS: frozenset[Code] = frozenset(
     [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *RULES, *IDENTITIES, *GOVERNANCE]
-).union(CONTENT, APPROVALS, PRIVATE_SERIES)
+).union(CONTENT, APPROVALS, PRIVATE_SERIES, CUSTODY)
 """The codes with which execution refuses a transaction because of its content."""

@@ -45,6 +45,8 @@ class Step(Enum):
     GRANT_ACCESS = "access grant TWIN SUBJECT PERMISSION --path PATH --profile PROFILE"
     GRANT_FLEET = "access grant --model MODEL SUBJECT PERMISSION --path PATH --profile PROFILE"
 
+    SHOW_CUSTODY = "twin custody TWIN --profile PROFILE"
+
     LIST_FILES = "twin files TWIN --profile PROFILE"
     SHARE_CONTENT = "twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE"
     UNSHARE_CONTENT = "twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE"

@@ -155,7 +155,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.BAD_SUBJECT: Entry(
         "The access rule does not say in a valid form whom it is for",
-        "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME.",
+        "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME,"
+        " custodian or custodian:ROLE.",
         INVALID,
     ),
     Code.BAD_ACCESS_RULE: Entry(

@@ -7,6 +7,7 @@ from sqlalchemy import Connection
 
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.database.bulk import first_row
+from twinledger.twins.custody import CUSTODY_TALLY
 from twinledger.twins.fleets import FLEETS
 from twinledger.twins.private import bindings
 
@@ -42,6 +43,8 @@ class RuleState:
 
     def tally(self, key: bytes) -> int:
         """Counts from the records, up to 2: a decision only tells none, one and several apart."""
+        if key == CUSTODY_TALLY:  # it only saves a read
+            return 1
         if key.startswith(FLEETS):
             return int(self.get(key) is not None)
         if key == b"private":  # private models do not concern rules

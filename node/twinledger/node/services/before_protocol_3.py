@@ -34,6 +34,7 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins import tallies
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
 from twinledger.twins.content.records import Content, content_key, split_content_key
+from twinledger.twins.custody import CUSTODY_TALLY
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.twins.private import bindings
@@ -52,7 +53,7 @@ from twinledger.v1.twin_service_pb2 import Origin, Twin, TwinUpdate
 VERSION: Final = 3
 _SERIES: Final = "telemetry/"
 _OF_SERIES: Final = ("record", "correct_samples", "bind_series", "unshare_series", "erase_series")
-_FIRST_RECORDS: Final = (b"private", ALLOWANCES_KEY)
+_FIRST_RECORDS: Final = (b"private", CUSTODY_TALLY, ALLOWANCES_KEY)
 """A state without a key that begins so has nothing of protocol 3."""
 _NEW_STATE: Final = (
     *_FIRST_RECORDS,
@@ -261,7 +262,7 @@ def check_events(events: Iterable[Any]) -> None:
 def check_mirror(state: SortedState, parts: Iterable[BlockPart] = ()) -> None:
     """Refuses a mirror once the ledger uses something new: it must understand all of it."""
     if any(next(state.scan(prefix), None) for prefix in _FIRST_RECORDS):
-        raise refusal("this ledger has private series or allowances", VERSION)
+        raise refusal("this ledger has private series, custody or allowances", VERSION)
     for part in parts:
         check_transactions(part.body.transactions)
         _check_keys(each.key for each in part.changes.records)

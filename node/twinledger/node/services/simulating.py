@@ -42,6 +42,7 @@ from twinledger.storage.chain.records import after_prefix
 from twinledger.twins import tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.approvals import ApprovalRecord
+from twinledger.twins.custody import CUSTODY_TALLY
 from twinledger.twins.operations.exposure import (
     PlainValue,
     is_private,
@@ -224,7 +225,7 @@ class _ReadableState:
         return self.visibility.state.keys_after(prefix, after, count) if self._shows(prefix) else []
 
     def tally(self, key: bytes) -> int:
-        if key in (b"private", TWIN_COUNT_KEY):
+        if key in (b"private", TWIN_COUNT_KEY, CUSTODY_TALLY):
             return self.visibility.state.tally(key)
         # A tally under another prefix, such as `incoming/`, counts the records of many twins.
         of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix

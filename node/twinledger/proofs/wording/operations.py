@@ -23,7 +23,14 @@ from twinledger.proofs.wording.phrases import (
     plural,
     value,
 )
-from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
+from twinledger.v1 import (
+    content_pb2,
+    custody_pb2,
+    governance_pb2,
+    operation_pb2,
+    rule_pb2,
+    telemetry_pb2,
+)
 from twinledger.v1 import private_series_pb2 as series_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
@@ -52,6 +59,7 @@ class Verb(Enum):
     END = "ended"
     ERASE = "erased"
     GIVE = "gave"
+    HAND = "handed"
     MAKE = "made"
     MOVE = "moved"
     PRESENT = "presented"
@@ -63,6 +71,7 @@ class Verb(Enum):
     REPLACE = "replaced"
     REQUIRE = "required"
     RETIRE = "retired"
+    REPORT = "reported"
     REVOKE = "revoked"
     SEND = "sent"
     SET = "set"
@@ -218,9 +227,30 @@ def _retire(message: operation_pb2.RetireTwin) -> Actions:
 
 def _transfer(message: operation_pb2.TransferTwin) -> Actions:
     rules = f" (bound there by {names(message.rules)})" if message.rules else ""
+    rules += ", while the seller keeps custody" if message.keeps_custody else ""
     return [
         (Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}{rules}")
     ]
+
+
+def _hand_over(message: custody_pb2.HandOver) -> Actions:
+    text = f"over {name(message.twin_id)} from {name(message.giver)} to {name(message.receiver)}"
+    text += f" as a part of {name(message.container)}" if message.container else ""
+    text += f", with the note {value(message.note)}" if message.note else ""
+    return [
+        (Verb.HAND, text + (f", with the photo {name(message.photo)}" if message.photo else ""))
+    ]
+
+
+def _report_custody(message: custody_pb2.ReportCustody) -> Actions:
+    fault = "has lost" if message.lost else "does not answer about"
+    text = f"that {name(message.custodian)} {fault} {name(message.twin_id)}"
+    return [(Verb.REPORT, text + for_reason(message.reason))]
+
+
+def _approve(message: operation_pb2.Approve) -> Actions:
+    but = f", with the reservation {value(message.reservation)}" if message.reservation else ""
+    return [(Verb.APPROVE, f"approval {message.approval}{but}")]
 
 
 def _record(message: telemetry_pb2.Record) -> Actions:
@@ -364,10 +394,12 @@ def subject_phrase(subject: str) -> str:
             return f"the company {member}"
         case ["member", member, role]:
             return f"every {role} of {member}"
+        case ["custodian", role]:
+            return f"every {role} of the custodian"
         case ["identity", identity]:
             return identity
         case _:
-            return name(subject)
+            return "the custodian" if subject == "custodian" else name(subject)
 
 
 def _permissions(message: Any) -> str:
@@ -538,6 +570,9 @@ PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {
         f"protocol version {change.version} apply from block {change.activation_height} on"
     ),
     "grant_namespaces": _grant,
+    "release_sign_offs": lambda change: (
+        f"demands for signatures be changeable without the removed company {name(change.member)}"
+    ),
 }
 """The words for each proposed change, by its field in ``Propose.change``."""
 
@@ -574,6 +609,8 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "retire_twin": _retire,
     "migrate_twin": _migrate,
     "transfer_twin": _transfer,
+    "hand_over": _hand_over,
+    "report_custody": _report_custody,
     "register_model": lambda message: [(Verb.REGISTER, f"the model {value(message.model.id)}")],
     "put_access_rule": _put_rule,
     "delete_access_rule": _delete_rule,
@@ -582,7 +619,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "put_sign_off": _put_sign_off,
     "delete_sign_off": _delete_sign_off,
     "ask_approval": _ask,
-    "approve": lambda message: [(Verb.APPROVE, f"approval {message.approval}")],
+    "approve": _approve,
     "decline": lambda message: [(Verb.DECLINE, f"approval {message.approval}")],
     "add_rule": _add_rule,
     "accept_rule": _accept_rule,

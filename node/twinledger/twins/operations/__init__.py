@@ -10,5 +10,5 @@ Read in this order: ``kind`` (what a kind must define, beyond ``consortium.opera
 ``policy`` (rules, sign-offs, transfer), ``fleets``, ``telemetry`` (record), ``corrections``,
 ``models`` (registering one), ``migration``, ``commands``, ``events``, ``rules`` (those that act by
 themselves), ``parsed``, ``exposure`` (plain values that are meant for private paths),
-``series_exposure``, ``private_series``, ``segments``, ``approvals`` and ``registry``.
+``series_exposure``, ``private_series``, ``segments``, ``custody``, ``approvals`` and ``registry``.
 """

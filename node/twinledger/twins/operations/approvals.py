@@ -33,6 +33,7 @@ from twinledger.twins.operations.parsed import Kind, ParsedOperation, work_of_op
 from twinledger.twins.records import Origin
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
+from twinledger.v1.custody_pb2 import HandOver
 
 BYTE_WORK: Final = 2
 """The cost of parsing or executing a byte of an approval's operations, beyond their own work."""
@@ -108,7 +109,9 @@ def _read_parties(message: operation_pb2.AskApproval, limits: Limits) -> tuple[S
 
 
 def _updated_twin(operation: ParsedOperation) -> TwinId | None:
-    if not isinstance(operation.kind, TwinOperationKind):
+    """A part that goes with its container is left out, so that a full pallet fits an approval."""
+    is_part = isinstance(operation.value, HandOver) and operation.value.container
+    if is_part or not isinstance(operation.kind, TwinOperationKind):
         return None
     return TwinId(getattr(operation.value, "source_id", None) or operation.value.twin_id)
 
@@ -185,7 +188,7 @@ class Reply:
 def _read_reply(message: operation_pb2.Approve | operation_pb2.Decline, _limits: Limits) -> Reply:
     if len(message.hash) != HASH_SIZE or message.approval > INT_MAX:
         raise LedgerError(Code.BAD_APPROVAL, "an answer names a number, and a hash of 32 bytes")
-    reason = message.reason if isinstance(message, operation_pb2.Decline) else ""
+    reason = message.reason if isinstance(message, operation_pb2.Decline) else message.reservation
     return Reply(message.approval, message.hash, read_reason(reason, is_required=False))
 
 
@@ -200,7 +203,8 @@ def approve(state: StateDraft, operation: Reply, context: Context) -> Event:
     position = approval.seat_of(context.authors[0])
     if position is None:
         raise _no_seat(approval, context)
-    answered = approval.answered(position, _answer(context, approves=True))
+    answer = _answer(context, approves=True, reason=operation.reason)
+    answered = approval.answered(position, answer)
     state.put(approvals.approval_key(approval.number), answered.encode())
     return Event(EventKind.APPROVED, str(approval.number), 0)
 
@@ -291,7 +295,7 @@ def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int])
             apply=approve,
             work=1_500,
             may_end_keys=False,
-            protocol=since_protocol_2,
+            protocol=lambda message: 3 if message.reservation else 2,
         ),
         OperationKind(
             message=operation_pb2.Decline,

@@ -34,6 +34,7 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.change import store_update
 from twinledger.twins.commands import drop_commands
+from twinledger.twins.operations import custody
 from twinledger.twins.operations.guard import Guard, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose_whole
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
@@ -195,13 +196,14 @@ def _disclose_delete_sign_off(
 
 @frozen
 class TransferTwin:
-    """Hands a twin over to another member."""
+    """Makes another member a twin's owner."""
 
     twin_id: TwinId
     expected_version: int | None
     observed_at_us: int | None
     new_owner: MemberName
     rules: tuple[str, ...]
+    keeps_custody: bool = False
 
 
 def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
@@ -210,16 +212,16 @@ def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> Tran
     if len(rules) > binding.FOLLOWED_MAX or not all(map(names.is_rule_version, rules)):
         detail = f"a transfer lists at most {binding.FOLLOWED_MAX} versions like acme/service@2"
         raise LedgerError(Code.INVALID_RULE, detail)
-    return TransferTwin(*fields, new_owner, rules)
+    return TransferTwin(*fields, new_owner, rules, message.keeps_custody)
 
 
 def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:
-    """Hands a twin over to another member, who must sign too.
+    """Gives a twin to another owner, who must sign too.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, MEMBER_NOT_FOUND, ALREADY_OWNER, PARTY_MISSING, RULES_NOT_AGREED,
-            TOO_MANY_ACCEPTED or TOO_MANY_SERIES.
+            TOO_MANY_ACCEPTED, TOO_MANY_SERIES or NOT_CUSTODIAN.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -234,7 +236,9 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     handed = replace(twin, owner=operation.new_owner)
     if context.details is not None:
         _require_agreed(binding.carry_over(state, twin, handed, context), operation, context)
-    sell_series(state, twin, context, operation.observed_at_us)
+    observed_at_us, keeps = operation.observed_at_us, operation.keeps_custody
+    sell_series(state, twin, context, observed_at_us)
+    custody.sell(state, twin, operation.new_owner, observed_at_us, context, keeps_custody=keeps)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
 
 
@@ -330,7 +334,7 @@ KINDS: Final = (
         read=_read_transfer,
         apply=transfer,
         work=1_200,
-        protocol=lambda message: 2 if message.rules else 1,
+        protocol=lambda message: 3 if message.keeps_custody else 2 if message.rules else 1,
         disclose=disclose_whole,
     ),
 )

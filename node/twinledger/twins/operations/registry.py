@@ -19,6 +19,7 @@ from twinledger.twins.operations import (
     commands,
     content,
     corrections,
+    custody,
     events,
     fleets,
     lifecycle,
@@ -77,6 +78,7 @@ def _register_all() -> dict[str, Kind]:
             *corrections.KINDS,
             rules.END,
             *private_series.KINDS,
+            *custody.KINDS,
         ],
         consortium_kinds=[
             *identities.KINDS,

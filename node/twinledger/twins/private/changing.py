@@ -12,6 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateDraft, StateView
 from twinledger.twins import tallies
 from twinledger.twins.change import chained_salt, origin_of
+from twinledger.twins.custody import custody_key
 from twinledger.twins.fleets import fleet_key
 from twinledger.twins.policy import policy_key
 from twinledger.twins.private import bindings, terms
@@ -110,7 +111,8 @@ def _with_kept_terms(
     if private.changed != context.height:
         key = terms.former_terms_key(twin.twin_id, context.height)
         policy, salt = state.get(policy_key(twin.twin_id)) or b"", chained_salt(context, key, raw)
-        former = terms.FormerTerms(twin.model, policy, private.changed, twin.retired, salt)
+        custody = state.get(custody_key(twin.twin_id)) or b""
+        former = terms.FormerTerms(twin.model, policy, private.changed, twin.retired, salt, custody)
         state.put(key, former.encode())
     return replace(private, changed=context.height)
 

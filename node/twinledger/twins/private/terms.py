@@ -1,4 +1,4 @@
-"""The former model and access rules of twins with private series.
+"""The former model, access rules and custody of twins with private series.
 
 Readers judge a segment by the terms before its block. A node that joined by a snapshot has no
 earlier state, so the present one keeps them, as a list that is linked by heights.
@@ -15,6 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView, decode_leaf, split_leaf
+from twinledger.twins.custody import custody_key
 from twinledger.twins.fleets import fleet_key
 from twinledger.twins.policy import policy_key
 from twinledger.twins.private.bindings import SeriesBinding, find_private_twin
@@ -25,6 +26,9 @@ FORMER_TERMS: Final[bytes] = b"former-terms/"
 FORMER_FLEETS: Final[bytes] = b"former-fleet/"
 
 _FORM: Final = MapForm(model=str, policy=bytes, previous=int, retired=bool, salt=bytes)
+_CUSTODY_FORM: Final = MapForm(
+    custody=bytes, model=str, policy=bytes, previous=int, retired=bool, salt=bytes
+)
 
 
 class FormerTerms(NamedTuple):
@@ -35,15 +39,20 @@ class FormerTerms(NamedTuple):
     previous: int
     retired: bool
     salt: bytes
+    custody: bytes = b""
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
-        return _FORM.encode(*self)
+        *terms, custody = self
+        return _CUSTODY_FORM.encode(custody, *terms) if custody else _FORM.encode(*terms)
 
     @classmethod
     def decode(cls, raw: bytes) -> FormerTerms:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
-        return cls(*split_leaf(_FORM, raw))
+        if not _CUSTODY_FORM.has_size_of(raw):
+            return cls(*split_leaf(_FORM, raw))
+        custody, *terms = split_leaf(_CUSTODY_FORM, raw)
+        return cls(*terms)._replace(custody=custody)
 
 
 def former_terms_key(twin_id: str, height: int) -> bytes:
@@ -113,6 +122,7 @@ def all_terms(state: StateView, twin_id: TwinId, binding: SeriesBinding) -> Iter
             terms = FormerTerms.decode(state.get(former_terms_key(twin_id, changed)) or b"")
             twin = replace(twin, model=terms.model, retired=terms.retired)
             changed, former[policy_key(twin_id)] = terms.previous, terms.policy
+            former[custody_key(twin_id)] = terms.custody
         if fleet == last:
             fleet, former[fleet_key(binding.owner)] = _former_fleet(state, binding.owner, fleet)
         yield TwinTerms(twin, range(max(changed, fleet) + 1, last + 1), state, {**former})

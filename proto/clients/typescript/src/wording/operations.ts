@@ -11,6 +11,7 @@ import {
   SignOffSchema,
 } from "../v1/access_pb.js";
 import type { PutContent, ShareContent } from "../v1/content_pb.js";
+import type { HandOver, ReportCustody } from "../v1/custody_pb.js";
 import type * as wire from "../v1/operation_pb.js";
 import { OperationSchema, RoleSchema, Section } from "../v1/operation_pb.js";
 import type * as series from "../v1/private_series_pb.js";
@@ -182,9 +183,27 @@ function retireTwin({ twinId, successorId }: wire.RetireTwin): Action[] {
   return [["retire", `the twin ${name(twinId)}${successor}`]];
 }
 
-function transferTwin({ twinId, newOwner, rules }: wire.TransferTwin): Action[] {
+function transferTwin({ twinId, newOwner, rules, keepsCustody }: wire.TransferTwin): Action[] {
   const bound = rules.length > 0 ? ` (bound there by ${names(rules)})` : "";
-  return [["transfer", `the twin ${name(twinId)} to ${name(newOwner)}${bound}`]];
+  const kept = keepsCustody ? ", while the seller keeps custody" : "";
+  return [["transfer", `the twin ${name(twinId)} to ${name(newOwner)}${bound}${kept}`]];
+}
+
+function handOver({ twinId, giver, receiver, container, note, photo }: HandOver): Action[] {
+  let text = `over ${name(twinId)} from ${name(giver)} to ${name(receiver)}`;
+  text += container ? ` as a part of ${name(container)}` : "";
+  text += note ? `, with the note ${value(note)}` : "";
+  return [["hand", text + (photo ? `, with the photo ${name(photo)}` : "")]];
+}
+
+function reportCustody({ twinId, custodian, lost, reason }: ReportCustody): Action[] {
+  const fault = lost ? "has lost" : "does not answer about";
+  return [["report", `that ${name(custodian)} ${fault} ${name(twinId)}${forReason(reason)}`]];
+}
+
+function approve({ approval, reservation }: wire.Approve): Action[] {
+  const but = reservation ? `, with the reservation ${value(reservation)}` : "";
+  return [["approve", `approval ${approval}${but}`]];
 }
 
 function record({ twinId, batches }: RecordSamples): Action[] {
@@ -372,6 +391,8 @@ const ACTIONS: { [K in keyof Messages]: (message: Messages[K]) => Action[] } = {
   retireTwin,
   migrateTwin,
   transferTwin,
+  handOver,
+  reportCustody,
   registerModel: (it) => [["register", `the model ${value(it.model?.id ?? "")}`]],
   putAccessRule: putRule,
   deleteAccessRule: deleteRule,
@@ -380,7 +401,7 @@ const ACTIONS: { [K in keyof Messages]: (message: Messages[K]) => Action[] } = {
   putSignOff,
   deleteSignOff: (it) => [["remove", `the demand for signatures on ${part(it, it.path)}`]],
   askApproval,
-  approve: (it) => [["approve", `approval ${it.approval}`]],
+  approve,
   decline: (it) => [["decline", `approval ${it.approval}`]],
   addRule,
   acceptRule: (it) => [["accept", `version ${it.version} of the rule ${name(it.rule)}`]],

@@ -157,8 +157,10 @@ export function answerPhrase(result: CanonicalValue, error: string): string {
 /** Returns whom a rule is about, such as `every device of utility`. */
 export function subjectPhrase(subject: string): string {
   const [kind, first, second, ...rest] = subject.split(":", 4).map(name);
+  if (subject === "custodian") return "the custodian";
   if (first === undefined || rest.length > 0) return name(subject);
   if (kind === "member") return second ? `every ${second} of ${first}` : `the company ${first}`;
+  if (kind === "custodian" && !second) return `every ${first} of the custodian`;
   if (kind === "everyone" && !second) return `every ${first}`;
   return kind === "identity" && !second ? first : name(subject);
 }

@@ -42,7 +42,8 @@ export const STATE_PREFIXES: readonly string[] = `
   policy/ command-list/ totals/ content-version/ rule/ rule-version/ acceptance/ accepted/ fired/
   correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/ fan-out/ relationship-types/
   approvals open-approvals/ approval/ private-twin/ private-twins twin-number/ private-models/
-  collection/ collection-change/ collection-day/ former-terms/ former-fleet/ unseen/ skipped/`
+  collection/ collection-change/ collection-day/ former-terms/ former-fleet/ unseen/ skipped/
+  custody/ custody-entry/`
   .trim()
   .split(/\s+/);
 export const TWIN_TREE_PREFIXES = [

@@ -1,0 +1,264 @@
+"""The operations on custody: a hand-over, the owner's report, and the part of a sale.
+
+Nobody becomes a custodian without signing, and no access rule changes who must sign.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import read_reason, since_protocol_3
+from twinledger.consortium.storing import is_removed
+from twinledger.ledger import names
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
+from twinledger.ledger.names import MemberName, RelationshipName, TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import StateDraft, StateView
+from twinledger.ledger.wire import optional
+from twinledger.twins import custody
+from twinledger.twins.access import KEEPERS
+from twinledger.twins.change import chained_salt, origin_of, store_update
+from twinledger.twins.content.records import Content, content_key
+from twinledger.twins.custody import CustodyEntry, CustodyKind, CustodyRecord
+from twinledger.twins.operations.guard import has_keeper, require_keeper
+from twinledger.twins.operations.kind import TwinOperationKind, disclose_whole
+from twinledger.twins.private.changing import keep_terms
+from twinledger.twins.reading import load_active_twin
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import relationship_key
+from twinledger.v1.custody_pb2 import HandOver, ReportCustody
+
+CLOCK_LEAD_US_MAX: Final = 60_000_000
+"""How far a stated time may lie after its block's, which then counts. Phones' clocks differ."""
+
+_SINCE: Final = 3
+_ENTRY_WORK: Final = 300
+"""The cost of a record and an entry, with their paths in the state tree."""
+_TEXT_BYTES_PER_WORK: Final = 16
+
+
+def _read_hand_over(message: HandOver, _limits: Limits) -> HandOver:
+    names.twin_id(message.twin_id)
+    if names.member(message.giver) == names.member(message.receiver):
+        raise LedgerError(Code.BAD_HAND_OVER, f"{message.giver} is both giver and receiver")
+    read_reason(message.note, is_required=False)
+    if message.photo:
+        names.path(message.photo, PATH_DEPTH_MAX)
+    if message.container or message.relationship:
+        names.twin_id(message.container)
+        names.relationship(message.relationship)
+    return message
+
+
+def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
+    """Makes the receiver the custodian.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, NOT_CUSTODIAN, MEMBER_NOT_FOUND,
+            BAD_HAND_OVER_TIME, BAD_HAND_OVER or CONTENT_NOT_FOUND.
+    """
+    twin = load_active_twin(state, TwinId(message.twin_id))
+    before = custody.find_custody(state, twin.twin_id)
+    giver, receiver = MemberName(message.giver), MemberName(message.receiver)
+    is_take_over = before is not None and bool(before.report) and not has_keeper(context, giver)
+    observed_at_us = optional(message, "observed_at_us")
+    entry = CustodyEntry(
+        CustodyKind.TAKE_OVER if is_take_over else CustodyKind.HAND_OVER,
+        giver,
+        receiver,
+        _time_us(observed_at_us, context),
+        origin_of(context, observed_at_us),
+        message.note,
+        photo=message.photo,
+        container=message.container,
+    )
+    if not context.rebuilding:
+        signer = twin.owner if is_take_over and has_keeper(context, twin.owner) else giver
+        require_keeper(context, signer, f"handing over {twin.twin_id}")
+        _require_custodian(twin, before, giver)
+        if context.agreed.member(receiver) is None or is_removed(state, receiver):
+            raise LedgerError(Code.MEMBER_NOT_FOUND, receiver)
+        _check_time(twin, before, observed_at_us, context)
+        if message.container:
+            _check_part(state, message, entry)
+        entry = replace(entry, photo_version=_photo_version(state, twin.twin_id, message.photo))
+        require_keeper(context, receiver, f"accepting {twin.twin_id}")
+    keep_terms(state, twin, context)
+    _append(state, twin.twin_id, before, _accepted(entry, context), context)
+    return store_update(state, twin, context, EventKind.TWIN_HANDED_OVER)
+
+
+def _require_custodian(twin: TwinRecord, record: CustodyRecord | None, member: str) -> None:
+    """Its error does not name the custodian, since any member can sign as the giver."""
+    if member != (twin.owner if record is None else record.custodian):
+        raise LedgerError(Code.NOT_CUSTODIAN, f"{member} does not have {twin.twin_id}")
+
+
+def _time_us(observed_at_us: int | None, context: Context) -> int:
+    return context.time_us if observed_at_us is None else min(observed_at_us, context.time_us)
+
+
+def _check_time(
+    twin: TwinRecord, before: CustodyRecord | None, observed_at_us: int | None, context: Context
+) -> None:
+    if observed_at_us is None:
+        return
+    if observed_at_us > context.time_us + CLOCK_LEAD_US_MAX:
+        now = Timestamp(context.time_us).isoformat()
+        raise LedgerError(Code.BAD_HAND_OVER_TIME, f"it is in the future; now it is {now}")
+    if before is not None and observed_at_us < before.since_us:
+        since = Timestamp(before.since_us).isoformat()
+        detail = f"it is before {since}, when {before.custodian} took {twin.twin_id}"
+        raise LedgerError(Code.BAD_HAND_OVER_TIME, detail)
+    if observed_at_us < 0:
+        raise LedgerError(Code.BAD_HAND_OVER_TIME, "it is before 1970")
+
+
+def _check_part(state: StateView, message: HandOver, entry: CustodyEntry) -> None:
+    """Checks that a part goes with its container, and is still in it."""
+    container, part = TwinId(message.container), TwinId(message.twin_id)
+    record = custody.find_custody(state, container)
+    last = None if record is None else custody.load_entries(state, container, [record.entries])[0]
+    if last is None or _passage(last) != _passage(entry):
+        detail = f"{part} goes with {container}, which is not handed over in the same way"
+        raise LedgerError(Code.BAD_HAND_OVER, detail)
+    if state.get(relationship_key(container, RelationshipName(message.relationship), part)) is None:
+        raise LedgerError(Code.BAD_HAND_OVER, f"{part} is not a part of {container} any more")
+
+
+def _passage(entry: CustodyEntry) -> tuple[bytes, str, str, int]:
+    return entry.origin.transaction_id, entry.giver, entry.receiver, entry.since_us
+
+
+def _photo_version(state: StateView, twin_id: TwinId, photo: str) -> int:
+    if not photo:
+        return 0
+    path = f"{FILE}/{photo}"
+    raw = state.get(content_key(twin_id, path))
+    if raw is None or (content := Content.decode(twin_id, path, raw)).erased:
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{path} of {twin_id}")
+    return content.number
+
+
+def _accepted(entry: CustodyEntry, context: Context) -> CustodyEntry:
+    """Returns an entry with the reservation of the receiver's signers, and what they could see."""
+    answers = [
+        answer
+        for author, answer in zip(context.authors, context.answers, strict=False)
+        if author.member == entry.receiver and author.role in KEEPERS
+    ]
+    reservation = next((text for _, text in answers if text), "")
+    height = max((height for height, _ in answers), default=context.height)
+    context.budget.charge(len(reservation.encode()) // _TEXT_BYTES_PER_WORK)
+    return replace(entry, reservation=reservation, seen=height - 1)
+
+
+def _append(
+    state: StateDraft,
+    twin_id: TwinId,
+    before: CustodyRecord | None,
+    entry: CustodyEntry,
+    context: Context,
+) -> None:
+    key, number = custody.custody_key(twin_id), 1 + (0 if before is None else before.entries)
+    previous, entry_key = state.get(key), custody.entry_key(twin_id, number)
+    report = entry.kind.value if entry.kind.is_report else ""
+    record = CustodyRecord(entry.receiver, number, report, entry.since_us)
+    state.put(key, record.encode(chained_salt(context, key, previous)))
+    state.put(entry_key, entry.encode(chained_salt(context, entry_key, previous)))
+    if before is None:
+        state.count(custody.CUSTODY_TALLY, 1)
+
+
+def _read_report(message: ReportCustody, _limits: Limits) -> ReportCustody:
+    names.twin_id(message.twin_id)
+    names.member(message.custodian)
+    read_reason(message.reason, is_required=True)
+    return message
+
+
+def report(state: StateDraft, message: ReportCustody, context: Context) -> Event:
+    """Records that the custodian has lost a thing or does not answer, as its owner says.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, NOT_CUSTODIAN or
+            BAD_HAND_OVER_TIME.
+    """
+    twin = load_active_twin(state, TwinId(message.twin_id))
+    before, member = custody.find_custody(state, twin.twin_id), MemberName(message.custodian)
+    observed_at_us = optional(message, "observed_at_us")
+    if not context.rebuilding:
+        if not has_keeper(context, twin.owner):
+            detail = f"only an admin or operator of its owner can report on {twin.twin_id}"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        _require_custodian(twin, before, member)
+        _check_time(twin, before, observed_at_us, context)
+    entry = CustodyEntry(
+        CustodyKind.LOST if message.lost else CustodyKind.UNANSWERED,
+        member,
+        member,
+        _time_us(observed_at_us, context) if before is None else before.since_us,
+        origin_of(context, observed_at_us),
+        message.reason,
+    )
+    _append(state, twin.twin_id, before, entry, context)
+    return store_update(state, twin, context, EventKind.CUSTODY_REPORTED)
+
+
+def sell(
+    state: StateDraft,
+    twin: TwinRecord,
+    buyer: MemberName,
+    observed_at_us: int | None,
+    context: Context,
+    *,
+    keeps_custody: bool,
+) -> None:
+    """Gives the buyer a thing that its seller has, unless the seller keeps it.
+
+    A twin without a record is with its owner, so it needs one only if it stays with the seller.
+    A sale's time is never refused, and counts only within what is possible.
+    """
+    before = custody.find_custody(state, twin.twin_id) if context.protocol >= _SINCE else None
+    if keeps_custody and not context.rebuilding:
+        _require_custodian(twin, before, twin.owner)
+    is_with_seller = before is not None and before.custodian == twin.owner
+    if not (before is None if keeps_custody else is_with_seller):
+        return
+    context.budget.charge(_ENTRY_WORK)
+    since_us = max(_time_us(observed_at_us, context), 0 if before is None else before.since_us)
+    receiver = twin.owner if keeps_custody else buyer
+    origin = origin_of(context, observed_at_us)
+    entry = CustodyEntry(CustodyKind.SALE, twin.owner, receiver, since_us, origin)
+    _append(state, twin.twin_id, before, _accepted(entry, context), context)
+
+
+def _text_work(text: str) -> int:
+    return len(text.encode()) // _TEXT_BYTES_PER_WORK
+
+
+KINDS: Final = (
+    TwinOperationKind(
+        message=HandOver,
+        read=_read_hand_over,
+        apply=hand_over,
+        work=_ENTRY_WORK + 150,
+        extra_work=lambda message, _: _text_work(message.note) + 300 * bool(message.photo),
+        disclose=disclose_whole,
+        protocol=since_protocol_3,
+    ),
+    TwinOperationKind(
+        message=ReportCustody,
+        read=_read_report,
+        apply=report,
+        work=_ENTRY_WORK + 100,
+        extra_work=lambda message, _: _text_work(message.reason),
+        disclose=disclose_whole,
+        protocol=since_protocol_3,
+    ),
+)
