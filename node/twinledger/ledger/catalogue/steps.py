@@ -69,6 +69,7 @@ class Step(Enum):
     CLOSE_SEEN_ALARM = "alarm close TWIN EVENT --through VERSION --seen TIME --profile PROFILE"
 
     PUBLISH = "publish add MODEL --values VALUES --profile PROFILE"
+    PUBLISH_LABELS = "publish labels MODEL --values VALUES --profile PROFILE"
     SET_PUBLIC_URL = "publish address --url URL --profile PROFILE"
     RESTORE_PAGE = "publish withdraw --twin TWIN --undo --profile PROFILE"
     PRINT_LABEL = "twin qr TWIN --profile PROFILE"
