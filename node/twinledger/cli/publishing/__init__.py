@@ -1,6 +1,6 @@
 """`twinledger publish` and `twinledger twin qr`: public pages, and the labels that lead to them.
 
 Read in this order: `site` (a mirror's settings, for its own company), `group` (the commands that
-change them), `disclosure` (their announcements), `preview`, then `qr`,
-`printing` and `labels` (the files).
+change them), `disclosure` (their announcements), `withdrawing`, `preview`, then `former_labels` and
+`bought` (the labels that former owners printed), and `qr`, `printing` and `labels` (the files).
 """

@@ -3,7 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
+from twinledger.cli.publishing.site import Site
 from twinledger.cli.shell import output
+from twinledger.cli.shell.advice import next_command
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.portal.public.choosing import PublishedValue, Reach
@@ -20,10 +23,11 @@ _IN_EVERY_PROOF: Final = (
 _OF_SERIES: Final = "Of a series it shows the number of samples, and the first and last time."
 _OF_PARTS: Final = "Of a part it shows the same, and who related it and when."
 FOR_GOOD: Final = "Copies of a page or proof cannot be taken back."
-LABELS_END: Final = (
-    "A page ends when its twin is sold to another member, or migrated to a model or version that"
-    " is not published."
+LABELS_STAY: Final = (
+    "It outlives hand-overs, sales and migrations. If its twin is sold to another member, that"
+    " member chooses what it shows."
 )
+LABELS_OF_SOLD: Final = "That includes the labels of such twins that you have sold."
 
 
 def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list[str]:
@@ -41,13 +45,41 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
     lines += _order_notes(publication)
     if wholes := [each.model for each in new.publications if each.parts and each.model != model]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
-    if previous:
-        ended = [each for each in previous.values if each not in publication.values]
-        ended += [parts_text(each) for each in previous.parts if each not in publication.parts]
-        lines += [f"No longer public: {', '.join(ended)}."] if ended else []
-    has_series = any(each.startswith("telemetry/") for each in publication.values)
-    more = [_OF_SERIES] * has_series + [_OF_PARTS] * bool(publication.parts or wholes)
+    lines += _ended(previous, publication)
+    more = [_OF_SERIES] * _has_series(publication) + [_OF_PARTS] * bool(publication.parts or wholes)
     return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
+
+
+def labels_announcement(company: str, new: Publication, previous: Publication | None) -> list[str]:
+    """Returns the lines that say what the labels of former owners will show."""
+    values = [
+        f"  {'newest sample of' if key.startswith('telemetry/') else 'property'} {path_name(path)}"
+        for key in new.values
+        for path in [key.partition("/")[2]]
+    ]
+    lines = [
+        f"This covers every twin of {new.model} that {company} has bought or buys later.",
+        "Anybody with its label or address sees on the site of that former owner, without a login:",
+        f"  that {company} owns it",
+        *values,
+        *(f"  parts under {parts_text(each)}, linked to their pages" for each in new.parts),
+        *_order_notes(new),
+        *_ended(previous, new),
+    ]
+    more = [_OF_SERIES] * _has_series(new) + [_OF_PARTS] * bool(new.parts)
+    return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
+
+
+def _ended(previous: Publication | None, new: Publication) -> list[str]:
+    if previous is None:
+        return []
+    ended = [each for each in previous.values if each not in new.values]
+    ended += [parts_text(each) for each in previous.parts if each not in new.parts]
+    return [f"No longer public: {', '.join(ended)}."] if ended else []
+
+
+def _has_series(publication: Publication) -> bool:
+    return any(each.startswith("telemetry/") for each in publication.values)
 
 
 def _order_notes(publication: Publication) -> list[str]:
@@ -66,19 +98,18 @@ def _order_notes(publication: Publication) -> list[str]:
     return notes
 
 
-def gap_warnings(reach: Reach) -> list[str]:
+def gap_warnings(site: Site, reach: Reach) -> list[str]:
     """Returns warnings about twins that a user may expect to be public, and that are not."""
     warnings = []
     if models := ", ".join(reach.unlisted_parts):
         warnings.append(f"Parts of {reach.model} are not listed until you publish {models}.")
     if models := ", ".join(reach.unpublished_relatives):
+        step = site.step(Step.PUBLISH, model=reach.unpublished_relatives[0])
         warnings.append(
-            f"Twins of {models} have no page ({reach.twins_of_relatives:,} now), also if they were"
-            " migrated there with a label: publish each version and subtype itself."
+            f"Twins of {models} are not published ({reach.twins_of_relatives:,} now), so the label"
+            f" of one that was migrated there shows no values. Publish each model itself: {step}"
         )
-    if reach.sold:
-        twins = f"{plural(reach.sold, 'twin')} of {reach.model}"
-        warnings.append(f"No page for {twins} that you created and another member owns now.")
+    warnings += _label_warnings(reach)
     for each in reach.values:
         causes = {"probably too large": each.too_large, "stored in another form": each.other_form}
         warnings += [
@@ -88,6 +119,20 @@ def gap_warnings(reach: Reach) -> list[str]:
             if count
         ]
     return warnings
+
+
+def _label_warnings(reach: Reach) -> list[str]:
+    """Returns a warning if the labels of former owners differ from the company's own pages."""
+    keys = [each.key for each in reach.values]
+    typed = {"values": ",".join(keys)} if keys else {}
+    step = f"`{next_command(Step.PUBLISH_LABELS, model=reach.model, **typed)}`"
+    if more := [each for each in reach.label_values or () if each not in keys]:
+        text = f"Labels that former owners printed for {reach.model} also show {', '.join(more)}."
+        return [f"{text} To end that: {step}"]
+    if reach.bought and reach.label_values is None:
+        text = f"You got {plural(reach.bought, 'twin')} of {reach.model} from other members."
+        return [f"{text} Labels that they printed show no values until an admin runs {step}"]
+    return []
 
 
 def parts_text(parts: PartRelationship) -> str:

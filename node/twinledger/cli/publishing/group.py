@@ -1,6 +1,6 @@
 """`twinledger publish`: chooses what the public pages show, and where they are."""
 
-from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -8,38 +8,26 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.publishing import disclosure
+from twinledger.cli.publishing.former_labels import choice_json, choice_lines, labels
 from twinledger.cli.publishing.preview import preview
+from twinledger.cli.publishing.shared import content_options, report, require_room, yes_option
 from twinledger.cli.publishing.site import Site, address_warnings
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.publishing.withdrawing import withdraw
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
     print_table,
-    print_warnings,
     wants_json,
-    warnings_json,
 )
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id, path_name
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.reading.view import View
-from twinledger.mirror.typed_names import split_names
 from twinledger.portal.public import addresses, choosing
-from twinledger.portal.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
+from twinledger.portal.public.label_choice import LabelChoice, choice_of
 from twinledger.portal.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.family import abbreviated_by
-
-_yes_option = click.option("--yes", is_flag=True, help="Do not ask before it takes effect.")
-
-
-def _names(_ctx: click.Context, _option: click.Parameter, texts: Sequence[str]) -> list[str]:
-    return [*split_names(texts)]
 
 
 @click.group(
@@ -55,37 +43,19 @@ def publish() -> None:
 
     Nothing is public until you add a model. Run these commands as the user who owns your mirror's
     folder, with an admin's or auditor's key. A running mirror follows a change within two seconds.
+    For twins that you bought with a label on them, see `labels`, which needs no mirror.
     """
 
 
 publish.add_command(preview)
+publish.add_command(labels)
+publish.add_command(withdraw)
 
 
 @publish.command(example="twinledger publish add Pack --values soh,recall --parts contains")
 @click.argument("model")
-@click.option(
-    "--values",
-    multiple=True,
-    callback=_names,
-    metavar="A,B",
-    help="The reported properties to show, and series for their newest sample. The most"
-    " important first: the headline has only three.",
-)
-@click.option(
-    "--parts",
-    multiple=True,
-    callback=_names,
-    metavar="A,B",
-    help="List the parts to which these relationships point.",
-)
-@click.option(
-    "--incoming-parts",
-    multiple=True,
-    callback=_names,
-    metavar="A,B",
-    help="List the parts that point to the twin with these relationships.",
-)
-@_yes_option
+@content_options
+@yes_option
 @mirror_options
 def add(
     model: str,
@@ -101,25 +71,21 @@ def add(
     MODEL is one version of a model, or a free label. Other versions, and models that extend it, are
     not included. A part is listed only if it has a page itself.
     """
-    if len(values) > VALUES_MAX or len(parts) + len(incoming_parts) > PARTS_MAX:
-        raise click.UsageError(
-            f"a page has at most {VALUES_MAX} values and {PARTS_MAX} relationships"
-        )
+    require_room(values, parts + incoming_parts)
     site = Site.open(connection, files)
     old = site.stored_or_new()
     with site.reader() as mirror:
         chosen = mirror.ask(choosing.choose, model, values, parts, incoming_parts)
-        others = [each for each in old.publications if each.model != chosen.model]
-        new = old.changed(publications=sorted([*others, chosen], key=lambda each: each.model))
+        new = old.publishing(chosen)
         reach = mirror.ask(choosing.reach, new, chosen)
     lines = disclosure.announcement(reach, old, new)
     disclosure.confirm([] if yes and wants_json() else lines, "Publish?", yes=yes)
-    warnings = site.save(new) + disclosure.gap_warnings(reach)
+    warnings = site.save(new) + disclosure.gap_warnings(site, reach)
     text = (
         f"Published {chosen.model}. For a twin's address and label: {site.step(Step.PRINT_LABEL)}"
     )
     content = to_json(reach) | {"discloses": [line.strip() for line in lines]}
-    _report(site, new, content, text, warnings, is_new=True)
+    report(site, new, content, text, warnings, is_new=True)
 
 
 @publish.command("list", example="twinledger publish list")
@@ -128,9 +94,14 @@ def list_publications(connection: Connection, files: Files) -> None:
     """Lists what is public, and says whether the pages are being served."""
     site = Site.open(connection, files)
     current, reaches = site.stored, []
+    on_labels = LabelChoice()
     if current and current.publications:
         with site.reader() as mirror:
             reaches = [mirror.ask(choosing.reach, current, each) for each in current.publications]
+            on_labels = mirror.ask(choice_of, site.company)
+    else:
+        with suppress(LedgerError), site.reader() as mirror:  # it may not have run yet
+            on_labels = mirror.ask(choice_of, site.company)
     if current and reaches and not wants_json():
         rows = [
             (
@@ -143,86 +114,18 @@ def list_publications(connection: Connection, files: Files) -> None:
         ]
         print_table(["MODEL", "TWINS", "VALUES", "PARTS"], rows)
     withdrawn = sorted(current.withdrawn) if current else []
-    lines = [] if reaches else ["Nothing is public."]
+    lines = [] if reaches or on_labels.publications else ["Nothing is public."]
+    lines += [
+        f"The labels of {plural(it.sold, 'sold twin')} of {it.model} show what the owner chooses."
+        for it in reaches
+        if it.sold
+    ]
+    lines += choice_lines(on_labels)
     lines += [f"Withdrawn: {', '.join(withdrawn)}"] if withdrawn else []
-    warnings = [warning for reach in reaches for warning in disclosure.gap_warnings(reach)]
-    content = {"publications": reaches, "withdrawn": withdrawn}
-    _report(site, current, content, "\n".join(lines), warnings)
-
-
-@publish.command(
-    example="""
-twinledger publish withdraw Pack
-twinledger publish withdraw --twin pack-7
-"""
-)
-@click.argument("model", required=False)
-@click.option(
-    "--twin",
-    "twin_ids",
-    multiple=True,
-    metavar="TWIN",
-    callback=escaping(escape_twin_id),
-    help="Only this twin, instead of a model. Repeatable.",
-)
-@click.option("--undo", is_flag=True, help="Give these twins their pages back.")
-@_yes_option
-@mirror_options
-def withdraw(
-    model: str | None,
-    twin_ids: tuple[str, ...],
-    undo: bool,
-    yes: bool,
-    connection: Connection,
-    files: Files,
-) -> None:
-    """Ends the pages of MODEL, or of single twins, within two seconds.
-
-    If you publish them again they get the same addresses, so their labels work again.
-    """
-    if bool(model) == bool(twin_ids) or (undo and model):
-        raise click.UsageError("name either a MODEL or twins with --twin; --undo is for twins")
-    site = Site.open(connection, files)
-    old = site.stored_or_new()
-    if model:
-        named = [_published_model(old, model)]
-        kept = [each for each in old.publications if each.model not in named]
-        new = old.changed(publications=kept, has_old_labels=True)
-    else:
-        named = sorted(set(twin_ids))
-        new = _restored(old, named, yes=yes) if undo else _without_twins(site, old, named)
-    warnings, listed = site.save(new), ", ".join(named)
-    text = f"Withdrew {listed}; labels lead to a notice. {disclosure.FOR_GOOD}"
-    text = f"No longer withdrawn: {listed}." if undo else text
-    _report(site, new, {"restored" if undo else "withdrawn": named}, text, warnings)
-
-
-def _published_model(current: PublicSettings, name: str) -> str:
-    published = [each.model for each in current.publications]
-    meant = [name] if name in published else abbreviated_by(name, published)
-    if len(meant) != 1:
-        fault = "stands for several models" if meant else "is not published"
-        choice = ", ".join(meant or published) or "nothing"
-        detail = f"{excerpt(name)} {fault}; you can withdraw {choice}, or a twin with --twin"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return meant[0]
-
-
-def _without_twins(site: Site, old: PublicSettings, twin_ids: Sequence[str]) -> PublicSettings:
-    """Looks each twin up, since a mistyped id would leave the real one public."""
-    with site.reader() as mirror:
-        for twin_id in twin_ids:
-            mirror.ask(View.twin, twin_id)
-    return old.changed(withdrawn=old.withdrawn.union(twin_ids))
-
-
-def _restored(old: PublicSettings, twin_ids: Sequence[str], *, yes: bool) -> PublicSettings:
-    if others := set(twin_ids) - old.withdrawn:
-        raise LedgerError(Code.BAD_REQUEST, f"{min(others)} is not withdrawn")
-    line = f"This makes {plural(len(twin_ids), 'twin')} as public as the others of the same model."
-    lines = [] if yes and wants_json() else [line, disclosure.FOR_GOOD]
-    disclosure.confirm(lines, "Publish?", yes=yes)
-    return old.changed(withdrawn=old.withdrawn.difference(twin_ids))
+    warnings = [it for reach in reaches for it in disclosure.gap_warnings(site, reach)]
+    content: dict[str, Any] = {"publications": reaches, "withdrawn": withdrawn}
+    content |= {"labels_of_former_owners": choice_json(on_labels)}
+    report(site, current, content, "\n".join(lines), warnings)
 
 
 @publish.command(
@@ -233,7 +136,7 @@ def _restored(old: PublicSettings, twin_ids: Sequence[str], *, yes: bool) -> Pub
 @click.option("--tls-certificate", type=FILE, help="The certificate for HTTPS, with its chain.")
 @click.option("--tls-key", type=FILE, help="That certificate's private key.")
 @click.option("--no-tls", is_flag=True, help="Serve plain HTTP again, as behind a proxy.")
-@_yes_option
+@yes_option
 @mirror_options
 def address(
     url: str | None,
@@ -274,30 +177,4 @@ def address(
         warnings += [line] if yes else []
     warnings += site.save(new)
     text = f"Addresses begin with {new.base_url}{addresses.PREFIX}"
-    _report(site, new, {}, text, warnings, is_new=True)
-
-
-def _report(
-    site: Site,
-    current: PublicSettings | None,
-    content: dict[str, Any],
-    text: str,
-    warnings: list[str],
-    *,
-    is_new: bool = False,
-) -> None:
-    """Prints a command's result, and whether the pages are served."""
-    is_served = False
-    if current and current.publications:
-        problem = site.serving_problem(current, is_new=is_new)
-        is_served, warnings = not problem, [*warnings, *filter(None, [problem])]
-    if wants_json():
-        where = {"url": current and current.base_url, "listen": current and current.listen}
-        print_json(content | where | {"served": is_served} | warnings_json(warnings))
-        return
-    if text:
-        print_sentence(text)
-    if current and is_served:
-        public = f" for {current.url}" if current.url else ""
-        click.echo(f"The mirror serves the pages at {current.listen}{public}.")
-    print_warnings(warnings)
+    report(site, new, {}, text, warnings, is_new=True)

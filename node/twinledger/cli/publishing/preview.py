@@ -10,13 +10,12 @@ from twinledger.cli.publishing.site import Site
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_table, wants_json
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.cli.shell.output import print_json, print_sentence, print_table, wants_json
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading.view import View
-from twinledger.portal.public.content import PublicContent, PublicTwin, public_content
-from twinledger.portal.public.words import MISSING, Words
+from twinledger.portal.public.content import Blank, PublicContent, PublicTwin, public_content
+from twinledger.portal.public.words import MISSING, NOTHING_PUBLISHED, Words
 
 
 @exampled_command(example="twinledger publish preview pack-7")
@@ -26,11 +25,14 @@ def preview(twin_id: str, connection: Connection, files: Files) -> None:
     """Shows the values and parts on a twin's public page, also while no page is served."""
     site = Site.open(connection, files)
     with site.reader() as mirror:
-        address, content = mirror.ask(_read, site, twin_id)
+        address, content, reason = mirror.ask(_read, site, twin_id)
+    if isinstance(content, Blank):
+        _print_blank(address, content, reason)
+        return
     if wants_json():
         parts = [_json(it.twin) | {"relationship": dict(it.relationship)} for it in content.parts]
         page = {"address": address, "parts": parts, "more_parts": content.more_parts}
-        print_json(_json(content.twin) | page)
+        print_json(_json(content.twin) | page | {"published": True})
         return
     click.echo(f"{address}\n{printable(Words(content.twin).headline())}\n")
     rows = _rows(content.twin, None)
@@ -40,12 +42,24 @@ def preview(twin_id: str, connection: Connection, files: Files) -> None:
         click.echo("The page has no room for the other parts.")
 
 
-def _read(view: View, site: Site, twin_id: str) -> tuple[str, PublicContent]:
-    current, twin = site.require_page(view, twin_id)
-    content = public_content(view, current, twin.twin_id)
-    if content is None:
-        raise LedgerError(Code.INTERNAL, f"the page of {twin_id} has no content")
-    return current.address_of(twin.twin_id), content
+def _read(view: View, site: Site, twin_id: str) -> tuple[str, PublicContent | Blank, str]:
+    """Returns the address, the content, and the reason why that would be blank."""
+    twin = view.twin(twin_id)
+    content = public_content(view, site.stored, twin.twin_id) if site.stored else None
+    if site.stored is None or content is None:
+        raise site.no_page(twin)
+    reason = site.unpublished_because(twin) if isinstance(content, Blank) else ""
+    return site.stored.address_of(twin.twin_id), content, reason
+
+
+def _print_blank(address: str, blank: Blank, reason: str) -> None:
+    if wants_json():
+        page = {"twin": blank.twin_id, "headline": NOTHING_PUBLISHED, "values": [], "parts": []}
+        rest = {"address": address, "more_parts": False, "published": False, "reason": reason}
+        print_json(page | rest)
+    else:
+        click.echo(f"{address}\n{NOTHING_PUBLISHED}.\n")
+        print_sentence(f"The page shows only the twin's id: {reason}.")
 
 
 def _rows(twin: PublicTwin, relationship: str | None) -> list[tuple[str | None, ...]]:

@@ -6,7 +6,7 @@ from typing import Final
 
 import click
 
-from twinledger.cli.publishing.disclosure import LABELS_END
+from twinledger.cli.publishing.disclosure import LABELS_STAY
 from twinledger.cli.publishing.labels import FORMATS, Label, lacks_names_in_table, terminal_code
 from twinledger.cli.publishing.site import Site, address_warnings
 from twinledger.cli.shell.output import (
@@ -40,7 +40,7 @@ def print_labels(
     warnings = [*address_warnings(site, current), *filter(None, [site.serving_problem(current)])]
     if out:
         warnings += _write(labels, out)
-    lifetime = f"A label works while you keep its address and the file {site.path}. {LABELS_END}"
+    lifetime = f"A label works while you keep its address and the file {site.path}. {LABELS_STAY}"
     if wants_json():
         file = {"file": str(out)} if out else {}
         print_json({"labels": labels, "lifetime": lifetime} | file | warnings_json(warnings))

@@ -18,6 +18,7 @@ from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import addresses, settings
+from twinledger.portal.public.content import has_page
 from twinledger.portal.public.settings import PublicSettings
 from twinledger.twins.records import TwinRecord
 
@@ -117,19 +118,31 @@ class Site:
             yield mirror
 
     def require_page(self, view: View, twin_id: str) -> tuple[PublicSettings, TwinRecord]:
-        """Returns the settings and a twin with a page; raises TWIN_NOT_FOUND or BAD_REQUEST."""
+        """Returns the settings and a published twin; raises TWIN_NOT_FOUND or BAD_REQUEST."""
         twin, stored = view.twin(twin_id), self.stored
         if stored and stored.publication_of(twin):
             return stored, twin
+        if stored and has_page(view, stored, twin):
+            detail = f"{twin_id} gets no new label: {self.unpublished_because(twin)}"
+            raise LedgerError(Code.BAD_REQUEST, f"{detail}. A printed one still works")
+        raise self.no_page(twin)
+
+    def no_page(self, twin: TwinRecord) -> LedgerError:
+        """Returns the error for a twin without a page."""
+        detail = f"{twin.twin_id} has no public page: {self.unpublished_because(twin)}"
+        return LedgerError(Code.BAD_REQUEST, detail)
+
+    def unpublished_because(self, twin: TwinRecord) -> str:
+        """Returns why the company publishes no value of a twin, with the next step."""
+        if self.stored and twin.twin_id in self.stored.withdrawn:
+            return (
+                f"it was withdrawn; {self.step(Step.RESTORE_PAGE, twin=twin.twin_id)} undoes that"
+            )
         if twin.owner != self.company:
-            reason = f"it belongs to {twin.owner}, and only its owner can publish it"
-        elif stored and twin_id in stored.withdrawn:
-            reason = f"it was withdrawn; {self.step(Step.RESTORE_PAGE, twin=twin_id)} undoes that"
-        elif twin.model:
-            reason = f"its model is not published; see {self.step(Step.PUBLISH, model=twin.model)}"
-        else:
-            reason = "it has no model, and only the twins of a model can be published"
-        raise LedgerError(Code.BAD_REQUEST, f"{twin_id} has no public page: {reason}")
+            return f"it belongs to {twin.owner}, and only its owner can publish it"
+        if twin.model:
+            return f"its model is not published; see {self.step(Step.PUBLISH, model=twin.model)}"
+        return "it has no model, and only the twins of a model can be published"
 
     def serving_problem(self, current: PublicSettings, *, is_new: bool = False) -> str | None:
         """Returns why no page is served, and what to do; None if the mirror reports that they are.

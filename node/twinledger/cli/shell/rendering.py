@@ -38,6 +38,10 @@ _SUMMARY_LENGTH_MAX: Final = 300
 _PARTS_MAX: Final = 5
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
+LABEL_STAYS: Final = (
+    "A printed label keeps working after a sale. It shows only what the new owner chooses, with"
+    " `publish labels`."
+)
 _STILL_STORED: Final = (
     "access rules hide nothing from a member that runs a node. Its disk holds every public value, "
     "past and future, and its admins and auditors may read them all. Keep a secret in a private "

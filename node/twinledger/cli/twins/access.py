@@ -20,7 +20,7 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
-from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.shell.rendering import LABEL_STAYS, read_warnings
 from twinledger.cli.twins.public_page import warn_if_page_ends
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
@@ -374,7 +374,7 @@ def transfer(
             click.echo()
         return await submit_or_simulate(ledger, [build(rules=versions)], dry_run=dry_run)
 
-    print_result(connection.run(send), warnings)
+    print_result(connection.run(send), warnings, notes=[LABEL_STAYS])
 
 
 def _permissions(names: Sequence[str]) -> list[Permission]:

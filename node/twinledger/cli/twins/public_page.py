@@ -1,4 +1,4 @@
-"""Warns that a migration or a transfer ends a twin's public page.
+"""Warns that a migration or a transfer takes the values off a twin's public page.
 
 The ledger knows no pages. So this works only beside the mirror's folder, for its user.
 """
@@ -9,10 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, FOLDER_VARIABLE
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Target
 from twinledger.client import Ledger, LedgerError
 from twinledger.client.internal.connection import warn
 from twinledger.inputs.findings import Finding
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import TwinId
 
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
 async def warn_if_page_ends(
     ledger: Ledger, target: Target, twin_id: str, *, model: str = "", owner: str = ""
 ) -> None:
-    """Warns if a twin has a page, and would have none with another model or owner."""
+    """Warns if a twin has a page, whose values would end with another model or owner."""
     with suppress(ImportError, OSError, LedgerError):  # the change does not depend on a mirror
         if not (stored := _settings(target)):
             return
@@ -31,12 +33,15 @@ async def warn_if_page_ends(
         is_own = twin.owner == stored.company and TwinId(twin.id) not in stored.withdrawn
         if not (is_own and stored.publication(twin.model)):
             return
-        ending = f"ends the public page of {twin_name(twin.id)}, and its labels stop working"
+        staying = f"The label of {twin_name(twin.id)} keeps working, but its public page shows"
         if owner and owner != twin.owner:
-            text = f"The transfer {ending}: only the owner's mirror publishes a twin."
+            text = f"{staying} only what {owner} chooses, instead of your values."
             warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id)])
         elif model and not stored.publication(model):
-            text = f"The migration {ending} until you publish {model} too."
+            step = next_command(Step.PUBLISH, model=model)
+            text = f"{staying} no values until you publish {model} too: `{step}`"
+            if model in stored.withdrawn_models:
+                text = f"The label of {twin_name(twin.id)} stops working: you withdrew {model}."
             warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id)])
 
 

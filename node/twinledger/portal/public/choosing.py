@@ -20,6 +20,7 @@ from twinledger.mirror.reading.sql.bindings import is_private, keys_by_twin
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.portal.public.content import RECORD_BYTES_MAX, in_other_form, is_below
+from twinledger.portal.public.label_choice import choice_of
 from twinledger.portal.public.settings import (
     VALUE_PREFIXES,
     PartRelationship,
@@ -70,8 +71,10 @@ class Reach:
         unlisted_parts: The models of the company's own parts that have no publication.
         unpublished_relatives: Other versions and subtypes of the model that have twins of the
             company, but no publication.
-        twins_of_relatives: The number of those twins. A migration there ends a page.
+        twins_of_relatives: The number of those twins. A migration there leaves a page blank.
         sold: The twins of the model that the company created, and that others own now.
+        bought: The twins of the model that others created, and that the company owns now.
+        label_values: What the labels of former owners show; None if nothing was chosen.
     """
 
     model: str
@@ -82,6 +85,8 @@ class Reach:
     unpublished_relatives: tuple[str, ...]
     twins_of_relatives: int
     sold: int
+    bought: int
+    label_values: tuple[str, ...] | None
 
 
 def choose(
@@ -155,6 +160,7 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
     relatives = select(families.model_id).where(families.family == model.partition(";")[0])
     unpublished = sorted(set(view.connection.scalars(relatives)) & _own_models(view) - published)
     own_count = select(func.count()).where(_TWINS.owner == view.reader.member)
+    on_labels = choice_of(view, view.reader.member).publication(model)
     return Reach(
         model,
         count(schema.twins),
@@ -163,23 +169,28 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
         tuple(sorted(part_models - published)),
         tuple(unpublished),
         twins_of_relatives=view.scalar(own_count.where(_TWINS.model.in_(unpublished))),
-        sold=_sold(view, model),
+        sold=_traded(view, model, is_own=False),
+        bought=_traded(view, model, is_own=True),
+        label_values=on_labels.values if on_labels else None,
     )
 
 
-def _sold(view: View, model: str) -> int:
-    """Looks only at creations: to find each former owner would read all updates of these twins."""
+def _traded(view: View, model: str, *, is_own: bool) -> int:
+    """Counts the twins that the company has bought, or else sold.
+
+    It looks only at creations: to find each former owner would read all updates of these twins.
+    """
     updates, company = schema.updates.c, view.reader.member
     creators = select(updates.authors, func.count()).where(
         _TWINS.model == model,
-        _TWINS.owner != company,
+        _TWINS.owner == company if is_own else _TWINS.owner != company,
         updates.twin_id == _TWINS.twin_id,
         updates.version == 1,
     )
     return sum(
         count
         for authors, count in view.rows(creators.group_by(updates.authors))
-        if company in map(names.member_of, authors.split())
+        if (authors.partition("/")[0] == company) != is_own
     )
 
 

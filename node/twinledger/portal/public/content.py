@@ -2,6 +2,9 @@
 
 A proof discloses whole leaves, so the leaf is the unit of publishing. A relationship's leaf may
 hold properties, which nobody can choose to publish. Such a part is listed, but its leaf stays out.
+
+The company that printed a label decides whether its page exists. The twin's present owner decides
+what the page shows. If that is nothing, as after a sale or a migration, the page is `Blank`.
 """
 
 import html
@@ -22,7 +25,13 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql.bindings import keys_of_twin
 from twinledger.mirror.reading.view import View
-from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
+from twinledger.portal.public.label_choice import choice_of
+from twinledger.portal.public.settings import (
+    PartRelationship,
+    Publication,
+    PublicSettings,
+    Selection,
+)
 from twinledger.twins import state_kinds
 from twinledger.twins.models.describing import Part
 from twinledger.twins.reading import find_twin
@@ -136,24 +145,65 @@ class PublicContent:
         return {record: frozenset(filter(None, each)) for record, each in leaves.items()}
 
 
-def public_content(view: View, settings: PublicSettings, twin_id: TwinId) -> PublicContent | None:
+@dataclass(frozen=True, slots=True)
+class Blank:
+    """A page that has nothing but the id in its address: not the owner, and not the reason."""
+
+    twin_id: TwinId
+
+
+def public_content(
+    view: View, settings: PublicSettings, twin_id: TwinId
+) -> PublicContent | Blank | None:
     """Returns what is public of a twin at the newest height; None if it is unknown or has no page.
 
-    The reader's rights play no part: only the settings decide.
+    The reader's rights play no part: only the settings and the owner's choice decide.
     """
     record = find_twin(view.state, twin_id)
-    publication = settings.publication_of(record) if record else None
-    if record is None or publication is None:
+    if record is None or not has_page(view, settings, record):
         return None
+    selection = settings if record.owner == settings.company else choice_of(view, record.owner)
+    if (publication := selection.publication_of(record)) is None:
+        return Blank(twin_id)
     blocks = schema.blocks.c
     raw_header = view.scalar(select(blocks.header).where(blocks.height == view.newest_height))
-    header, reader = BlockHeader.decode(raw_header), _Reader(view, settings)
+    header, reader = (
+        BlockHeader.decode(raw_header),
+        _Reader(view, settings, selection, record.owner),
+    )
     twin, parts = reader.own_twin(record, publication), list[PublicPart]()
     for part in reader.parts(twin_id, publication):
         if reader.spent_bytes > BUDGET_BYTES:
             return PublicContent(header, twin, tuple(parts), more_parts=True)
         parts.append(part)
     return PublicContent(header, twin, tuple(parts), more_parts=False)
+
+
+def has_page(view: View, settings: PublicSettings, twin: TwinRecord) -> bool:
+    """Returns whether the company may have printed a twin's label, and has not withdrawn it.
+
+    Nothing records the printing. So it is enough that the twin has been the company's, and has had
+    a model that is published.
+    """
+    if settings.publication_of(twin):
+        return True
+    if twin.twin_id in settings.withdrawn or twin.model in settings.withdrawn_models:
+        return False
+    published = [each.model for each in settings.publications]
+    if view.history_from:  # its former owners and models may be unknown, but its code was right
+        families = {each.partition(";")[0] for each in published}
+        return twin.model.partition(";")[0] in families or not settings.has_old_labels
+    return _has_had(view, twin, "owner", [settings.company]) and _has_had(
+        view, twin, "model", published
+    )
+
+
+def _has_had(view: View, twin: TwinRecord, key: str, values: list[str]) -> bool:
+    changes = schema.changes.c
+    rows = select(changes.version).where(
+        changes.twin_id == twin.twin_id, changes.key == key, changes.text.in_(values)
+    )
+    return view.scalar(rows.limit(1)) is not None
 
 
 def in_other_form(key: str) -> ColumnElement[bool]:
@@ -170,10 +220,12 @@ def is_below(column: ColumnElement[str], path: str) -> ColumnElement[bool]:
 
 
 class _Reader:
-    """Reads the content of one page, and counts its size."""
+    """Reads the content of one page, and counts its size. Its parts have the twin's owner."""
 
-    def __init__(self, view: View, settings: PublicSettings) -> None:
-        self._view, self._settings = view, settings
+    def __init__(
+        self, view: View, settings: PublicSettings, selection: Selection, owner: str
+    ) -> None:
+        self._view, self._settings, self._selection, self._owner = view, settings, selection, owner
         self.spent_bytes = 0
 
     def own_twin(self, record: TwinRecord, publication: Publication) -> PublicTwin:
@@ -193,7 +245,8 @@ class _Reader:
         for relationship in publication.parts:
             for other_id in self._related(twin_id, relationship):
                 record = find_twin(self._view.state, other_id)
-                if record and (of_part := self._settings.publication_of(record)):
+                of_part = self._selection.publication_of(record) if record else None
+                if record and of_part and has_page(self._view, self._settings, record):
                     ends = (other_id, twin_id) if relationship.incoming else (twin_id, other_id)
                     leaf = self._relationship_leaf(relationship.name, *ends)
                     self.spent_bytes += _PART_BYTES + 2 * len(other_id)
@@ -212,14 +265,14 @@ class _Reader:
         return PublicTwin(record, tuple(values), more, model, declared)
 
     def _related(self, twin_id: TwinId, relationship: PartRelationship) -> list[TwinId]:
-        """Returns the related twins that may have a page. `publication_of` has the last word."""
+        """Returns the related twins of the same owner that may have a page."""
         links, twins = schema.relationships.c, schema.twins.c
         near, far = links.source_id, links.target_id
         if relationship.incoming:
             near, far = far, near
-        models = [each.model for each in self._settings.publications]
+        models = [each.model for each in self._selection.publications]
         candidate = select(twins.twin_id).where(
-            twins.twin_id == far, twins.owner == self._settings.company, twins.model.in_(models)
+            twins.twin_id == far, twins.owner == self._owner, twins.model.in_(models)
         )
         query = select(far).where(near == twin_id, links.name == relationship.name)
         return [each for (each,) in self._view.rows(query.where(candidate.exists()).order_by(far))]

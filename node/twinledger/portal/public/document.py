@@ -4,10 +4,10 @@ from typing import Any
 
 from twinledger.ledger.escapes import name_entry
 from twinledger.ledger.json_form import to_json, value_to_json
-from twinledger.portal.public.content import PublicValue, Status
+from twinledger.portal.public.content import Blank, PublicValue, Status
 from twinledger.portal.public.editions import Edition
 from twinledger.portal.public.settings import PublicSettings
-from twinledger.portal.public.words import MISSING, Words
+from twinledger.portal.public.words import MISSING, NOTHING_PUBLISHED, Words
 
 JSON_SUFFIX = ".json"
 PROOF_SUFFIX = ".proof"
@@ -41,6 +41,24 @@ def document(edition: Edition, languages: tuple[str, ...]) -> dict[str, Any]:
         "stale": edition.is_stale,
         "chain_id": settings.chain_id,
         "proof": settings.address_of(content.twin.record.twin_id) + proof_suffix(edition),
+        "published": True,
+    }
+
+
+def blank_document(blank: Blank, settings: PublicSettings) -> dict[str, Any]:
+    """Returns the JSON of a blank page. It has every field, with null for what is not public."""
+    return {
+        "twin": blank.twin_id,
+        **name_entry(blank.twin_id),
+        "url": settings.address_of(blank.twin_id),
+        "headline": NOTHING_PUBLISHED,
+        **dict.fromkeys(("model", "owner", "retired", "successor", "current_at_us", "proof")),
+        "values": [],
+        "parts": [],
+        "more_parts": False,
+        "stale": False,
+        "chain_id": settings.chain_id,
+        "published": False,
     }
 
 

@@ -25,7 +25,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import View
-from twinledger.portal.public.content import PublicContent, public_content
+from twinledger.portal.public.content import Blank, PublicContent, public_content
 from twinledger.portal.public.settings import PublicSettings
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import PartsClaim
@@ -126,7 +126,7 @@ class Editions:
         )
         self.confirmed = (0, 0)
         self._settings: PublicSettings | None = None
-        self._editions = OrderedDict[TwinId, tuple[int, Edition | None]]()
+        self._editions = OrderedDict[TwinId, tuple[int, Edition | Blank | None]]()
         self._tickets = OrderedDict[str, Ticket]()
         self._fetched = OrderedDict[str, Ticket]()
         self._fetched_bytes = 0
@@ -152,8 +152,8 @@ class Editions:
             self._fetched.clear()
             self._fetched_bytes = 0
 
-    async def current(self, twin_id: TwinId, visitor: str) -> Edition | None:
-        """Returns a twin's edition; None if it has no page.
+    async def current(self, twin_id: TwinId, visitor: str) -> Edition | Blank | None:
+        """Returns a twin's edition, or its blank page; None if it has no page.
 
         Raises:
             LedgerError: OVERLOADED, or an error of the database.
@@ -166,8 +166,9 @@ class Editions:
                 self._read_at_s, confirmed = time.monotonic(), self.confirmed
                 content = await asyncio.to_thread(self._read, settings, twin_id)
                 if settings is self._settings:  # or it may have been withdrawn meanwhile
-                    edition = self._edit(content, settings, confirmed) if content else None
-                    return self._keep(twin_id, edition)
+                    if isinstance(content, PublicContent):
+                        return self._keep(twin_id, self._edit(content, settings, confirmed))
+                    return self._keep(twin_id, content)
             return self._editions[twin_id][1] if self._settings else None
 
     def prepare_proof(self, edition: Edition, visitor: str) -> None:
@@ -206,7 +207,7 @@ class Editions:
         entry = self._editions.get(twin_id)
         return entry is not None and 0 <= self._now_us() - entry[0] < EDITION_US
 
-    def _read(self, settings: PublicSettings, twin_id: TwinId) -> PublicContent | None:
+    def _read(self, settings: PublicSettings, twin_id: TwinId) -> PublicContent | Blank | None:
         with self._database.reading(_READ_S) as connection:
             view = View.open(connection, self._identity, self._now_us())
             return public_content(view, settings, twin_id)
@@ -216,7 +217,7 @@ class Editions:
     ) -> Edition:
         now_us, header = self._now_us(), content.header
         _, previous = self._editions.get(content.twin.record.twin_id, (0, None))
-        ticket = previous.ticket if previous else None
+        ticket = previous.ticket if isinstance(previous, Edition) else None
         if (
             ticket is None
             or (ticket.proof is None and ticket.header != header)  # the node may forget it
@@ -240,7 +241,7 @@ class Editions:
             self._tickets.popitem(last=False)
         return ticket
 
-    def _keep(self, twin_id: TwinId, edition: Edition | None) -> Edition | None:
+    def _keep(self, twin_id: TwinId, edition: Edition | Blank | None) -> Edition | Blank | None:
         self._editions[twin_id] = self._now_us(), edition
         self._editions.move_to_end(twin_id)
         if len(self._editions) > EDITIONS_MAX:

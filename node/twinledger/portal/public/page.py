@@ -16,10 +16,17 @@ from typing import Final
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.names import TwinId, member_of
-from twinledger.portal.public.content import PublicPart, PublicValue, Status
+from twinledger.portal.public.content import Blank, PublicPart, PublicValue, Status
 from twinledger.portal.public.document import JSON_SUFFIX, proof_suffix
 from twinledger.portal.public.editions import Edition
-from twinledger.portal.public.words import ABOUT, MISSING, Text, Words
+from twinledger.portal.public.words import (
+    ABOUT,
+    MISSING,
+    NOTHING_PUBLISHED,
+    Text,
+    Words,
+    legible_name,
+)
 from twinledger.portal.web import verifier_page
 from twinledger.proofs.wording import phrases
 
@@ -27,6 +34,7 @@ SCRIPT_PATH: Final = "/verify.js"
 _ROOT: Final = "../.."
 _STYLE: Final = files(__package__).joinpath("static/page.css").read_text("utf-8")
 _LOADER: Final = files(__package__).joinpath("static/loader.js").read_text("utf-8")
+_TAKE_OVER: Final = files(__package__).joinpath("static/take-over.js").read_text("utf-8")
 
 
 def _source(inline: str) -> str:
@@ -35,8 +43,8 @@ def _source(inline: str) -> str:
 
 POLICY: Final = (
     "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"
-    f" script-src 'self' {_source(_LOADER)}; connect-src 'self'; img-src data:;"
-    f" style-src {_source(_STYLE)}"
+    f" script-src 'self' {_source(_LOADER)} {_source(_TAKE_OVER)}; connect-src 'self';"
+    f" img-src data:; style-src {_source(_STYLE)}"
 )
 """The page's Content-Security-Policy."""
 _ENTRIES_MAX: Final = 12
@@ -63,7 +71,7 @@ def _element(tag: str, /, *children: str | None, **attributes: str | None) -> _H
         for each in children
         if each is not None
     )
-    return _Html(f"<{name}{start}>{inner}</{name}>")
+    return _Html(f"<{name}{start}>" + ("" if name == "input" else f"{inner}</{name}>"))
 
 
 def _whole(title: str, *body: _Html | None, end: str = "") -> str:
@@ -94,8 +102,62 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
         own,
         *_parts(edition, words),
         _verify(edition),
+        _take_over(twin_id),
         _footer(edition),
-        end=_element("script", _Html(_LOADER), type="module"),
+        end=_script(_LOADER) + _script(_TAKE_OVER),
+    )
+
+
+def render_blank(blank: Blank) -> str:
+    """Returns the page of a twin of which nothing is published."""
+    name = legible_name(blank.twin_id)
+    header = _element(
+        "header",
+        _element("h1", _element("bdi", name)),
+        _element("p.fact", f"{NOTHING_PUBLISHED}."),
+        _element("p", "This says nothing about its condition or a recall. Ask its owner."),
+    )
+    footer = _element(
+        "footer.note",
+        "Is it yours? An admin of your company chooses what this page shows: with ",
+        _element("code", "twinledger publish labels"),
+        " if another company printed the label, and otherwise with ",
+        _element("code", "twinledger publish add"),
+        ".",
+    )
+    return _whole(name, header, _take_over(blank.twin_id), footer, end=_script(_TAKE_OVER))
+
+
+def _script(source: str) -> _Html:
+    return _element("script", _Html(source), type="module")
+
+
+def _take_over(twin_id: TwinId) -> _Html:
+    """Returns the form for the visitor's explorer. It does not tell whether a hand-over waits."""
+    field = _element(
+        "input",
+        name="explorer",
+        required="",
+        inputmode="url",
+        autocapitalize="none",
+        spellcheck="false",
+        placeholder="ledger.example.com",
+    )
+    form = _element(
+        "form",
+        _element("label", "The address of your company's explorer", field),
+        _element("button", "Continue there"),
+        _element("p.note", "Your browser remembers the address. This site is not told of it."),
+        id="take-over",
+        hidden="",
+        data_item=twin_id,
+    )
+    return _element(
+        "details.card",
+        _element("summary", "Take over this item"),
+        _element("p", "You accept a hand-over in your own company's explorer, with your login."),
+        form,
+        _element("noscript", _element("p", "Open it, and give it the address of this page.")),
     )
 
 

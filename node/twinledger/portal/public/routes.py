@@ -21,7 +21,9 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.public import addresses, document, page
+from twinledger.portal.public.content import Blank
 from twinledger.portal.public.editions import Edition, Editions
+from twinledger.portal.public.settings import PublicSettings
 from twinledger.portal.public.words import languages_of
 from twinledger.portal.web import verifier_page
 from twinledger.portal.web.bodies import HTML, Body, weight
@@ -57,7 +59,7 @@ _NOT_FOUND: Final = _Refusal(
     HTTPStatus.NOT_FOUND,
     Code.URL_NOT_FOUND,
     "Nothing is published at this address",
-    "Scan the label again. If the product has a new owner, ask that owner for its page.",
+    "Scan the label again. If this stays, its page was withdrawn: ask the product's owner.",
 )
 _TOO_MANY: Final = _Refusal(
     HTTPStatus.TOO_MANY_REQUESTS,
@@ -132,10 +134,14 @@ class _Site:
             twin_id = settings.twin_at(twin, code) if each.startswith(addresses.PREFIX) else None
             is_form = dot + suffix in ("", document.JSON_SUFFIX, document.PROOF_SUFFIX)
             if twin_id and is_form and (edition := await self._editions.current(twin_id, visitor)):
-                return await self._product(request, edition, visitor)
+                return await self._product(request, edition, settings, visitor)
         return _refuse(request, _NOT_FOUND)
 
-    async def _product(self, request: Request, edition: Edition, visitor: str) -> Response:
+    async def _product(
+        self, request: Request, edition: Edition | Blank, settings: PublicSettings, visitor: str
+    ) -> Response:
+        if isinstance(edition, Blank):
+            return _blank(request, edition, settings)
         if request.scope["path"].endswith(document.PROOF_SUFFIX):
             token = request.query_params.get(document.TICKET_PARAMETER, "")
             proof = await self._editions.proof(edition, token, visitor)
@@ -174,6 +180,16 @@ def _wants_json(request: Request) -> bool:
 def _response(request: Request, body: Body, headers: dict[str, str], status: int = 200) -> Response:
     headers = _ALWAYS | headers | (_FOR_ANY_SITE if body.media_type == _JSON else {})
     return body.response(request.headers, headers, status)
+
+
+def _blank(request: Request, blank: Blank, settings: PublicSettings) -> Response:
+    if request.scope["path"].endswith(document.PROOF_SUFFIX):  # it would name the owner
+        return _refuse(request, _NOT_FOUND)
+    if _wants_json(request):
+        body = Body.of(_JSON, json.dumps(document.blank_document(blank, settings)).encode())
+    else:
+        body = Body.of(HTML, page.render_blank(blank).encode())
+    return _response(request, body, {})
 
 
 @lru_cache(maxsize=32)

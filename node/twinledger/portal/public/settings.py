@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Annotated, Any, Final, Literal, Self
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, Field, ValidationError, model_validator
+from pydantic import AfterValidator, Field, ValidationError, field_serializer, model_validator
 
 from twinledger.files import durable
 from twinledger.files.settings import Section, sentences
@@ -32,6 +32,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.portal.public import addresses
 from twinledger.portal.web.operator_files import private_bytes
 from twinledger.portal.web.settings import Settings
+from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.records import TwinRecord
 
 FILE_NAME: Final = "public.json"
@@ -43,7 +44,8 @@ PARTS_MAX: Final = 20
 """The relationships of one publication."""
 WITHDRAWN_MAX: Final = 10_000
 VALUE_PREFIXES: Final = ("reported/", "telemetry/")
-_VERSION: Final = 1
+_VERSION: Final = 2
+"""A file has version 1 until it needs `withdrawn_models`, so that release 1.1.0 still reads it."""
 _PATH_DEPTH_MAX: Final = 64
 
 
@@ -101,6 +103,54 @@ class Publication(Section):
     parts: tuple[PartRelationship, ...] = Field(default=(), max_length=PARTS_MAX)
 
 
+class Selection(Section):
+    """What a company publishes of its own twins.
+
+    Attributes:
+        publications: At most one for each model.
+        withdrawn: Twins that show nothing, although their model is published.
+    """
+
+    publications: tuple[Publication, ...] = Field(default=(), max_length=PUBLICATIONS_MAX)
+    withdrawn: frozenset[Annotated[str, _checked(names.twin_id)]] = Field(
+        default=frozenset(), max_length=WITHDRAWN_MAX
+    )
+
+    @model_validator(mode="after")
+    def _has_each_model_once(self) -> Self:
+        if len({each.model for each in self.publications}) < len(self.publications):
+            raise ValueError("a model has two publications")
+        return self
+
+    @field_serializer("withdrawn", when_used="json")
+    def _in_order(self, withdrawn: frozenset[str]) -> list[str]:
+        return sorted(withdrawn)
+
+    def changed(self, **fields: Any) -> Self:
+        """Returns a copy with other fields, or raises CONFIG_INVALID."""
+        try:
+            return self.model_validate(dict(self) | fields)
+        except ValidationError as error:
+            raise LedgerError(Code.CONFIG_INVALID, sentences(error)) from None
+
+    def publishing(self, publication: Publication) -> Self:
+        """Returns a copy with a publication, in place of any earlier one of its model."""
+        others = [each for each in self.publications if each.model != publication.model]
+        return self.changed(publications=sorted([*others, publication], key=lambda it: it.model))
+
+    def withdrawing(self, model: str) -> Self:
+        """Returns a copy without the publication of a model."""
+        return self.changed(publications=[it for it in self.publications if it.model != model])
+
+    def publication(self, model: str) -> Publication | None:
+        """Returns the publication of exactly this model."""
+        return next((each for each in self.publications if each.model == model), None)
+
+    def publication_of(self, twin: TwinRecord) -> Publication | None:
+        """Returns what is published of one of the company's twins; None if nothing is."""
+        return None if twin.twin_id in self.withdrawn else self.publication(twin.model)
+
+
 class _WithoutLogins(Settings):
     """The mirror's rule holds here too, that others are served only with TLS."""
 
@@ -109,7 +159,7 @@ class _WithoutLogins(Settings):
         return False
 
 
-class PublicSettings(Section):
+class PublicSettings(Selection):
     """The whole file.
 
     Attributes:
@@ -121,13 +171,13 @@ class PublicSettings(Section):
         url: The beginning of all addresses, if it is not that of `listen`.
         tls_certificate: The server's certificate with its chain, in PEM.
         tls_key: That certificate's private key.
-        publications: At most one for each model.
-        withdrawn: Twins that have no page, although their model is published.
+        withdrawn_models: Withdrawn models to which a twin with a label may have been migrated.
+            Such a twin has no page, unlike one whose model was never published.
         has_old_labels: Whether a model was withdrawn. Its labels then get a notice, also when
             nothing else is published.
     """
 
-    version: Literal[1]
+    version: Literal[1, 2]
     chain_id: str = Field(pattern="^[0-9a-f]{64}$")
     company: Annotated[str, _checked(names.member)]
     secret: str = Field(pattern="^[0-9a-f]{64}$", repr=False)
@@ -135,9 +185,8 @@ class PublicSettings(Section):
     url: Annotated[str, _checked(addresses.base_url)] | None = None
     tls_certificate: Path | None = None
     tls_key: Path | None = None
-    publications: tuple[Publication, ...] = Field(default=(), max_length=PUBLICATIONS_MAX)
-    withdrawn: frozenset[Annotated[str, _checked(names.twin_id)]] = Field(
-        default=frozenset(), max_length=WITHDRAWN_MAX
+    withdrawn_models: tuple[Annotated[str, _checked(names.model)], ...] = Field(
+        default=(), max_length=WITHDRAWN_MAX
     )
     has_old_labels: Annotated[bool, Field(strict=True)] = False
 
@@ -145,8 +194,6 @@ class PublicSettings(Section):
     def _is_consistent(self) -> Self:
         if (self.tls_certificate is None) != (self.tls_key is None):
             raise ValueError("TLS needs both a certificate and its key")
-        if len({each.model for each in self.publications}) < len(self.publications):
-            raise ValueError("a model has two publications")
         return self
 
     @classmethod
@@ -154,15 +201,23 @@ class PublicSettings(Section):
         """Returns settings with a new secret, which publish nothing."""
         secret = secrets.token_hex(32)
         return cls(
-            version=_VERSION, chain_id=chain_id.hex(), company=company, secret=secret, listen=listen
+            version=1, chain_id=chain_id.hex(), company=company, secret=secret, listen=listen
         )
 
-    def changed(self, **fields: Any) -> Self:
-        """Returns a copy with other fields, or raises CONFIG_INVALID."""
-        try:
-            return self.model_validate(dict(self) | fields)
-        except ValidationError as error:
-            raise LedgerError(Code.CONFIG_INVALID, sentences(error)) from None
+    def publishing(self, publication: Publication) -> Self:
+        """Returns a copy with a publication, in place of any earlier one of its model."""
+        others = {*self.withdrawn_models} - {publication.model}
+        return super().publishing(publication)._with_withdrawn_models(others)  # noqa: SLF001
+
+    def withdrawing(self, model: str) -> Self:
+        """Returns a copy in which the twins of a model have no page."""
+        new = super().withdrawing(model).changed(has_old_labels=True)
+        if new.publications and model.startswith(CHECKED_PREFIX):  # no migration leads to a label
+            return new._with_withdrawn_models({*self.withdrawn_models, model})  # noqa: SLF001
+        return new
+
+    def _with_withdrawn_models(self, models: set[str]) -> Self:
+        return self.changed(withdrawn_models=sorted(models), version=_VERSION if models else 1)
 
     @property
     def base_url(self) -> str:
@@ -192,15 +247,9 @@ class PublicSettings(Section):
             )
             raise LedgerError(Code.CONFIG_INVALID, detail) from None
 
-    def publication(self, model: str) -> Publication | None:
-        """Returns the publication of exactly this model."""
-        return next((each for each in self.publications if each.model == model), None)
-
     def publication_of(self, twin: TwinRecord) -> Publication | None:
-        """Returns the content of a twin's page; None if it has no page, and is no listed part."""
-        if twin.owner != self.company or twin.twin_id in self.withdrawn:
-            return None
-        return self.publication(twin.model)
+        """Returns what is published of a twin; None if nothing is, or if another member owns it."""
+        return super().publication_of(twin) if twin.owner == self.company else None
 
     def path_of(self, twin_id: TwinId) -> str:
         """Returns ``/p/TWIN/CODE``, whether or not the twin has a page."""
@@ -237,7 +286,9 @@ def replace(path: Path, old: PublicSettings | None, new: PublicSettings) -> None
     Raises:
         LedgerError: CONFIG_INVALID, also in the folder of another user.
     """
-    content = new.model_dump(mode="json", exclude_none=True) | {"withdrawn": sorted(new.withdrawn)}
+    unused = set() if new.withdrawn_models else {"withdrawn_models"}
+    content = new.model_dump(mode="json", exclude_none=True, exclude=unused)
+    content |= {name: content.pop(name) for name in Selection.model_fields}  # the long ones last
     with errors_naming(path), durable.locked(path.parent):
         _require_owner(path.parent)
         if read(path) != old:

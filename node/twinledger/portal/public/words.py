@@ -21,6 +21,7 @@ from twinledger.twins.models.describing import part_at
 from twinledger.twins.models.family import short_name
 from twinledger.v1.model_pb2 import Labels
 
+NOTHING_PUBLISHED: Final = "Its owner has published no details here"
 MISSING: Final = {
     Status.NOT_RECORDED: "not recorded",
     Status.TOO_LARGE: "too large for this page",
@@ -98,6 +99,12 @@ def visible(text: str, length_max: int | None = None) -> str:
     )
 
 
+def legible_name(twin_id: str) -> str:
+    """Returns a twin's own name, or its id if the name has invisible characters."""
+    name = twin_name(twin_id)
+    return name if visible(name) == name else twin_id
+
+
 @dataclass(frozen=True, slots=True)
 class Words:
     """The words for one twin. Where its model has none, the technical name stands in."""
@@ -114,8 +121,7 @@ class Words:
     @property
     def name(self) -> str:
         """The twin's own name."""
-        name = twin_name(self.twin.record.twin_id)
-        return name if visible(name) == name else self.twin.record.twin_id
+        return legible_name(self.twin.record.twin_id)
 
     def headline(self) -> str:
         """Returns `Battery pack, state of health 83 %, no recall`."""

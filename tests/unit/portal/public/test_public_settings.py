@@ -68,7 +68,7 @@ def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal
     [
         ('"withdrawn"', '"withdrawm"', "withdrawm: there is no such setting"),
         ('"listen"', '"withdrawn": [], "listen"', "the key .withdrawn. twice"),
-        ('"version": 1', '"version": 2', "a newer release wrote it"),
+        ('"version": 1', '"version": 3', "a newer release wrote it"),
         ("reported/soh", "content/reported/price", "publications.0.values.0: .* is neither"),
         ("reported/soh", "reported/*", "publications.0.values.0"),
         ("false", '"no"', "parts.0.incoming"),

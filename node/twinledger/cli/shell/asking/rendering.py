@@ -8,7 +8,7 @@ from typing import Final
 import click
 from google.protobuf.message import Message
 
-from twinledger.cli.shell.rendering import print_differences
+from twinledger.cli.shell.rendering import LABEL_STAYS, print_differences
 from twinledger.client import ApprovalPreview, LedgerError, Operation
 from twinledger.client.internal.reading import possible_notices, without_notices
 from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
@@ -44,6 +44,8 @@ def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
             click.echo(f"    {printable(json.dumps(to_json(each), ensure_ascii=False))}")
         elif each.WhichOneof("kind") in _SUMMARIZED or _is_shortened(each):
             click.echo("      (these words leave details out, which its approvers see with --full)")
+    if any(each.HasField("transfer_twin") for each in operations):
+        click.echo(f"  {LABEL_STAYS}")
 
 
 def _is_shortened(message: Message) -> bool:

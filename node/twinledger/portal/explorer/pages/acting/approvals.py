@@ -28,6 +28,7 @@ from twinledger.proofs.wording.operations import subject_phrase
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
+_LABEL_STAYS: Final = "A printed label keeps working, and shows only what the new owner chooses."
 _POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
@@ -197,7 +198,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 elements.line(f"{capital(approval.sentences[index])}.")
                 if not done and approval.operations[index].HasField("transfer_twin"):
-                    elements.line(_POLICY_STAYS, "note")
+                    elements.line(f"{_POLICY_STAYS} {_LABEL_STAYS}", "note")
                 with elements.details("exactly, as JSON"):
                     Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
     following = str(first + _PAGE) if first + _PAGE < total else None

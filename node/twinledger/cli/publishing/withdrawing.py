@@ -1,0 +1,157 @@
+"""`twinledger publish withdraw`: ends pages, and the values on the labels of former owners."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final, TypeVar
+
+import click
+
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.publishing import bought, disclosure
+from twinledger.cli.publishing.shared import report, yes_option
+from twinledger.cli.publishing.site import Site
+from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    wants_json,
+)
+from twinledger.client import Ledger
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.reading.view import View
+from twinledger.portal.public.settings import PublicSettings, Selection
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.models.family import abbreviated_by
+
+_LEDGER_SECONDS_MAX: Final = 5.0
+"""A mirror's own pages can be withdrawn while no node answers."""
+_Chosen = TypeVar("_Chosen", bound=Selection)
+
+
+@exampled_command(
+    example="""
+twinledger publish withdraw Pack
+twinledger publish withdraw --twin pack-7
+"""
+)
+@click.argument("model", required=False)
+@click.option(
+    "--twin",
+    "twin_ids",
+    multiple=True,
+    metavar="TWIN",
+    callback=escaping(escape_twin_id),
+    help="Only this twin, instead of a model. Repeatable.",
+)
+@click.option("--undo", is_flag=True, help="Give these twins their pages back.")
+@click.option(
+    "--labels",
+    "only_labels",
+    is_flag=True,
+    help="Only on the labels that former owners printed. This needs no mirror.",
+)
+@yes_option
+@mirror_options
+def withdraw(
+    model: str | None,
+    twin_ids: tuple[str, ...],
+    undo: bool,
+    only_labels: bool,
+    yes: bool,
+    connection: Connection,
+    files: Files,
+) -> None:
+    """Ends the pages of MODEL, or of single twins, within two seconds.
+
+    If you publish them again they get the same addresses, so their labels work again. It also ends
+    the values that you chose for the labels of former owners.
+    """
+    if bool(model) == bool(twin_ids) or (undo and model):
+        raise click.UsageError("name either a MODEL or twins with --twin; --undo is for twins")
+    if only_labels:
+        _withdraw_labels(connection, model, sorted(set(twin_ids)), undo=undo, yes=yes)
+        return
+    site = Site.open(connection, files)
+    old = site.stored_or_new()
+    named = [_published_model(old, model)] if model else sorted(set(twin_ids))
+    if undo:
+        _confirm_restoring(old, named, yes=yes)
+    elif not model:
+        with site.reader() as mirror:  # a mistyped id would leave the real one public
+            for twin_id in named:
+                mirror.ask(View.twin, twin_id)
+    new = _changed(old, named, is_model=bool(model), undo=undo)
+    warnings, listed = site.save(new), ", ".join(named)
+    sold = f" {disclosure.LABELS_OF_SOLD}" if model else ""
+    text = f"Withdrew {listed}; labels lead to a notice.{sold} {disclosure.FOR_GOOD}"
+    text = f"No longer withdrawn: {listed}." if undo else text
+    hurried = replace(
+        connection, timeout_seconds=min(connection.timeout_seconds, _LEDGER_SECONDS_MAX)
+    )
+    try:
+        if bought.change_choice(
+            hurried, lambda it: _changed(it, named, is_model=bool(model), undo=undo)
+        ):
+            text += " The labels that former owners printed follow this too."
+    except LedgerError as error:
+        warnings.append(
+            f"The labels that former owners printed may be unchanged: {error.summary} If you have"
+            " chosen values for those, have an admin repeat this with --labels."
+        )
+    report(site, new, {"restored" if undo else "withdrawn": named}, text, warnings)
+
+
+def _changed(old: _Chosen, named: Sequence[str], *, is_model: bool, undo: bool) -> _Chosen:
+    if is_model:
+        return old.withdrawing(named[0])
+    return old.changed(withdrawn=old.withdrawn - {*named} if undo else old.withdrawn | {*named})
+
+
+def _withdraw_labels(
+    connection: Connection, model: str | None, twin_ids: Sequence[str], *, undo: bool, yes: bool
+) -> None:
+    async def read(ledger: Ledger) -> bought.StoredChoice:
+        await bought.require_admin(ledger)
+        for twin_id in () if undo else twin_ids:
+            await ledger.twins.get(twin_id)
+        return await bought.read_choice(ledger)
+
+    stored = connection.run_up_to_date(read)
+    named = [_published_model(stored.choice, model)] if model else twin_ids
+    if undo:
+        _confirm_restoring(stored.choice, named, yes=yes)
+    new = _changed(stored.choice, named, is_model=bool(model), undo=undo)
+    connection.run(lambda ledger: bought.write_choice(ledger, stored, new))
+    listed = ", ".join(named)
+    if wants_json():
+        print_json({"restored" if undo else "withdrawn": named})
+    elif undo:
+        print_sentence(f"No longer withdrawn on the labels of former owners: {listed}.")
+    else:
+        text = f"The labels that former owners printed show no values of {listed}."
+        print_sentence(f"{text} {disclosure.FOR_GOOD}")
+
+
+def _published_model(current: Selection, name: str) -> str:
+    published = [each.model for each in current.publications]
+    meant = [name] if name in published else abbreviated_by(name, published)
+    if len(meant) != 1:
+        fault = "stands for several models" if meant else "is not published"
+        choice = ", ".join(meant or published) or "nothing"
+        detail = f"{excerpt(name)} {fault}; you can withdraw {choice}, or a twin with --twin"
+        if isinstance(current, PublicSettings):
+            detail += ". For the labels that former owners printed, add --labels"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return meant[0]
+
+
+def _confirm_restoring(old: Selection, twin_ids: Sequence[str], *, yes: bool) -> None:
+    if others := set(twin_ids) - old.withdrawn:
+        raise LedgerError(Code.BAD_REQUEST, f"{min(others)} is not withdrawn")
+    line = f"This makes {plural(len(twin_ids), 'twin')} as public as the others of the same model."
+    lines = [] if yes and wants_json() else [line, disclosure.FOR_GOOD]
+    disclosure.confirm(lines, "Publish?", yes=yes)
