@@ -13,7 +13,7 @@ from sqlalchemy import create_mock_engine
 from sqlalchemy.schema import CreateTable
 
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.migrations import v7, v8_corrections, v13
+from twinledger.mirror.database.migrations import v7, v8_corrections, v13, v14
 from twinledger.mirror.database.views import VIEWS, view_definition
 
 
@@ -75,6 +75,10 @@ def downgrade(url: str, version: int) -> None:
 
 
 def _undoing(version: int, is_sqlite: bool) -> Iterator[str]:
+    yield from (f"DROP VIEW {name}" for name in reversed(v14._VIEWS))
+    yield from _without_additions(14)
+    if version == 13:
+        return
     yield from (f"DROP VIEW {name}" for name in v13._VIEWS)
     yield from _without_additions(13)
     if version == 12:

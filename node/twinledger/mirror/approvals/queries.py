@@ -49,6 +49,7 @@ _NUMBERS_AT_ONCE: Final = 200
 _APPROVALS: Final = schema.approvals.c
 _SEATS: Final = schema.approval_seats.c
 _TWINS: Final = schema.approval_twins.c
+_HAND_OVERS: Final = schema.approval_hand_overs.c
 
 
 def page(
@@ -124,7 +125,8 @@ def _candidates(view: View, *, only_open: bool, waiting: bool, twin_id: str | No
         query = query.where(_has_seat(_SEATS.party.in_(parties)))
     if twin_id is not None:
         of_twin = select(_TWINS.approval).where(_TWINS.twin_id == names.twin_id(twin_id))
-        query = query.where(_APPROVALS.number.in_(of_twin))
+        as_part = select(_HAND_OVERS.approval).where(_HAND_OVERS.twin_id == twin_id)
+        query = query.where(_APPROVALS.number.in_(of_twin.union_all(as_part)))
     return query if view.visibility.whole else query.where(_may_be_readable(view))
 
 
@@ -139,8 +141,13 @@ def _may_be_readable(view: View) -> Sql:
         _TWINS.approval == _APPROVALS.number, ~rights.sees(view, _TWINS.twin_id).is_(True)
     )
     own: Sql = _APPROVALS.asker == reader.identity
-    if reader.role in KEEPERS:  # they read of twins that their member is to get or to create
-        hidden = hidden.where(_TWINS.new_owner.is_distinct_from(reader.member))
+    if reader.role in KEEPERS:  # they read of twins that their member is to get, give or create
+        passed = select(_HAND_OVERS.position).where(
+            _HAND_OVERS.approval == _TWINS.approval,
+            _HAND_OVERS.twin_id == _TWINS.twin_id,
+            or_(_HAND_OVERS.giver == reader.member, _HAND_OVERS.receiver == reader.member),
+        )
+        hidden = hidden.where(_TWINS.new_owner.is_distinct_from(reader.member), ~passed.exists())
         own = _APPROVALS.asker.startswith(f"{reader.member}/", autoescape=True)
     return or_(own, _has_seat(_SEATS.identity == reader.identity), ~hidden.exists())
 

@@ -155,6 +155,30 @@ twins: Final = _table(
     Index("twins_by_model", "model", "twin_id"),
     Index("twins_by_owner", "owner", "twin_id"),
 )
+custody: Final = _table(  # a twin without a row is with its owner
+    "custody",
+    _key("twin_id"),
+    _required("custodian"),
+    _required("since_us", BigInteger),
+    _required("entries", BigInteger),
+    Column("report", _NAME),
+    Index("custody_by_custodian", "custodian", "twin_id"),
+)
+custody_entries: Final = _table(
+    "custody_entries",
+    _key("twin_id"),
+    _key("number", BigInteger),
+    *map(_required, ("kind", "giver", "receiver")),
+    _required("since_us", BigInteger),
+    *(Column(name, Text) for name in ("note", "reservation")),
+    Column("seen_height", BigInteger),
+    Column("photo", _NAME),
+    Column("photo_version", BigInteger),
+    Column("container", _NAME),
+    *_origin(),
+    Index("custody_entries_by_receiver", "receiver", "twin_id"),
+    Index("custody_entries_by_height", "height", "transaction_index"),
+)
 properties: Final = _table(
     "properties",
     _key("twin_id"),
@@ -425,6 +449,14 @@ approval_twins: Final = _table(
     Column("new_owner", _NAME),
     Index("approval_twins_by_twin", "twin_id", "approval"),
 )
+approval_hand_overs: Final = _table(
+    "approval_hand_overs",
+    _key("approval", BigInteger),
+    _key("position", Integer),  # among its operations
+    *map(_required, ("twin_id", "giver", "receiver")),
+    Column("container", _NAME),  # a part with one is not in `approval_twins`
+    Index("approval_hand_overs_by_twin", "twin_id", "approval"),
+)
 twin_counts: Final = _table(
     "twin_counts",
     _key("model"),
@@ -690,6 +722,7 @@ STATE_TABLES: Final = (
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
     *(sign_offs, fleet_rules, model_families, approvals, approval_seats, approval_twins),
     *(corrections, followed_rules, rule_runs, fan_outs),
+    *(custody, custody_entries, approval_hand_overs),
 )
 HISTORY_TABLES: Final = (
     *(blocks, transactions, updates, changes),
@@ -708,6 +741,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 12),
     **dict.fromkeys((moved_days, moved_stretches), 12),
     **dict.fromkeys(EPISODE_TABLES, 13),
+    **dict.fromkeys((custody, custody_entries, approval_hand_overs), 14),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

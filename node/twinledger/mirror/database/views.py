@@ -40,6 +40,12 @@ _IS_OWN: Final = """{0}.related_id IS NULL AND NOT EXISTS (
 _AFFECTED: Final = """u.twin_id, u.version, u.kind, f.height, f.transaction_index, f.position,
         f.rule, f.twin_id AS source_id, f.series, f.time, f.old_json, f.withdrawn, f.json, f.reason
         FROM v_corrected_firings f"""
+_SPAN: Final = "TIME(from_us) AS from_time, TIME(to_us) AS to_time, from_us, to_us"
+_BEFORE_ENTRY: Final = """EXISTS (SELECT 1 FROM changes n
+                WHERE n.twin_id = o.twin_id AND n.key = 'owner' AND n.version > o.version
+                AND (n.height, coalesce(n.transaction_index, 0))
+                    <= (e.height, e.transaction_index))"""
+"""Whether the next sale precedes the twin's first entry. A later one moved no thing by itself."""
 
 VIEWS: Final = {
     "samples": """twin_id, series, time_us, version, position, type,
@@ -169,6 +175,39 @@ VIEWS: Final = {
         (SELECT count(*) FROM approval_seats WHERE approval = number AND approves) AS approved,
         (SELECT count(*) FROM approval_seats WHERE approval = number AND NOT approves) AS declined
         FROM approvals""",
+    "v_custodians": """t.twin_id, model, owner, coalesce(custodian, owner) AS custodian,
+        TIME(since_us) AS since, report, retired AS twin_retired
+        FROM twins t LEFT JOIN custody c ON c.twin_id = t.twin_id""",
+    "v_ownership": f"""twin_id, owner, {_SPAN}, version, exact, authors, height, transaction_index
+        FROM (SELECT o.*, lead(from_us) OVER later AS to_us,
+            NOT coalesce(lead(copied) OVER later, false) AS exact
+            FROM (SELECT twin_id, text AS owner, version, authors, height, transaction_index,
+                copied_at_height IS NOT NULL AS copied,
+                max(CASE WHEN version = 1 THEN NULL WHEN time_us < block_time_us THEN time_us
+                    ELSE block_time_us END) OVER (PARTITION BY twin_id ORDER BY version) AS from_us
+                FROM changes WHERE key = 'owner') o
+            WINDOW later AS (PARTITION BY twin_id ORDER BY version)) p""",
+    # First the owners before a twin's first entry, then the entries.
+    "v_legs": f"""twin_id, member, {_SPAN}, kind, entry, giver, note, reservation, photo,
+        photo_version, container, report, exact, authors, height FROM (
+        SELECT o.twin_id, owner AS member, from_us,
+            CASE WHEN to_us < since_us AND {_BEFORE_ENTRY} THEN to_us
+                ELSE coalesce(since_us, to_us) END AS to_us,
+            CASE WHEN version = 1 THEN 'creation' ELSE 'sale' END AS kind,
+            CAST(NULL AS BIGINT) AS entry, NULL AS giver, NULL AS note, NULL AS reservation,
+            NULL AS photo, CAST(NULL AS BIGINT) AS photo_version, NULL AS container, NULL AS report,
+            exact OR coalesce(e.giver = owner, false) AS exact, o.authors, o.height
+        FROM v_ownership o LEFT JOIN custody_entries e ON e.twin_id = o.twin_id AND e.number = 1
+        WHERE since_us IS NULL OR from_us IS NULL OR from_us < since_us
+            AND (o.height, coalesce(o.transaction_index, 0)) <= (e.height, e.transaction_index)
+        UNION ALL SELECT twin_id, receiver, since_us, to_us, kind, number, giver, note, reservation,
+            photo, photo_version, container, (SELECT r.kind FROM custody_entries r
+                WHERE r.twin_id = l.twin_id AND r.kind IN ('lost', 'unanswered')
+                AND r.number >= l.number AND (r.number < l.following OR l.following IS NULL)
+                ORDER BY r.number DESC LIMIT 1), true, authors, height
+        FROM (SELECT e.*, lead(since_us) OVER later AS to_us, lead(number) OVER later AS following
+            FROM custody_entries e WHERE number = 1 OR kind NOT IN ('lost', 'unanswered')
+            WINDOW later AS (PARTITION BY twin_id ORDER BY number)) l) legs""",
 }
 """Each view's query after SELECT. TIME(x) stands for the timestamp of microseconds."""
 RECENT_SAMPLES: Final = (

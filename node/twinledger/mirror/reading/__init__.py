@@ -8,7 +8,7 @@ Read in this order:
 * the frame: `view` with `hidden_parameters`, `mirror` with `concurrency_limiter`, `answers` and
   `paging`;
 * `models` and `filtering`: which twins a query is about; `warnings` with `operand_checks`;
-* the queries: `twins` with `details` and `path_values`, `history`, `facets`,
+* the queries: `twins` with `details` and `path_values`, `history`, `custody`, `facets`,
   `chain`, `consortium`, `overview`, and `rules`;
 * `series`, the queries about values over time;
 * `contents`, the one query that also needs the node: private values and files;

@@ -116,6 +116,7 @@ class ListedTwin:
     Attributes:
         values: The values of the chosen columns, by their names as given; absent ones are left out.
         private: The columns that are private series, and whose last sample you do not get.
+        custodian: The member that has its thing.
     """
 
     id: str
@@ -125,6 +126,7 @@ class ListedTwin:
     retired: bool
     values: Mapping[str, Value] = field(default_factory=dict)
     private: tuple[str, ...] = ()
+    custodian: str = ""
 
     def to_json(self) -> Any:
         """Returns its JSON form, with `name` if that is not its id."""
@@ -249,6 +251,7 @@ class TwinDetail:
         height: The height at which it was read.
         time_us: The effective time that was asked for, or None.
         private_series: Ordered by name; absent if it has none.
+        custodian: The member that has its thing; empty at a time whose blocks the mirror lacks.
     """
 
     id: str
@@ -270,6 +273,7 @@ class TwinDetail:
     height: int
     time_us: int | None
     private_series: tuple[PrivateSummary, ...] = ()
+    custodian: str = ""
 
     @property
     def values(self) -> dict[str, Value]:

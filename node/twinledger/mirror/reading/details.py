@@ -9,13 +9,13 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import func, select, union
+from sqlalchemy import func, literal, select, union
 
 from twinledger.client import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values
-from twinledger.mirror.reading import history, path_values
+from twinledger.mirror.reading import custody, history, path_values
 from twinledger.mirror.reading.answers import (
     RELATIONSHIP_PREFIX,
     SERIES_PREFIX,
@@ -94,7 +94,14 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         height=view.height,
         time_us=time_us,
         private_series=tuple(_private(moment, each) for each in private),
+        custodian=_custodian(moment, twin.twin_id),
     )
+
+
+def _custodian(moment: Moment, twin_id: str) -> str:
+    if moment.time_us is not None:
+        return custody.custodian_at(moment.view, twin_id, moment.time_us)
+    return str(moment.view.scalar(select(moment.custodian(literal(twin_id)))))
 
 
 def one_value(

@@ -200,6 +200,7 @@ def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
         for name in ("model", "owner", "retired")
     ]
+    fields.append(moment.custodian(twin.c.twin_id))
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
     by_path, hidden = dict[str, dict[str, Value]](), dict[str, set[str]]()
@@ -210,8 +211,8 @@ def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[
         private = path_values.private_series(view, [*{*ids} - {*described}], path)
         hidden[path] = {each.twin_id for each in private}
     for twin_id in ids:
-        version, model, owner, retired = rows[twin_id]
+        version, model, owner, retired, custodian = rows[twin_id]
         chosen = {path: values[twin_id] for path, values in by_path.items() if twin_id in values}
         rights.confirm(view, twin_id, (path_values.stored(each).key for each in chosen.values()))
         closed = tuple(path for path in columns if twin_id in hidden[path])
-        yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen, closed)
+        yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen, closed, custodian)

@@ -18,7 +18,13 @@ from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_
 from twinledger.mirror.reading import operand_checks
 from twinledger.mirror.reading.facets import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.filtering import declarations, model_scope
-from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, SEARCH, Filter, Operator
+from twinledger.mirror.reading.filtering.filters import (
+    CUSTODIAN,
+    EVERY_TWIN,
+    SEARCH,
+    Filter,
+    Operator,
+)
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import bindings, rights, typed_lookups
@@ -26,7 +32,7 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import gaps, latest
-from twinledger.mirror.reading.sql.selecting import Selection
+from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.family import abbreviated_by
 
@@ -96,7 +102,15 @@ def _finished(notes: Iterable[str]) -> tuple[str, ...]:
 
 
 def _scope(view: View, where: Filter) -> Selection:
-    return Selection.of(view, replace(where, conditions=()))
+    return Selection.of(view, replace(resolved(view, where), conditions=()))
+
+
+def of_members(view: View, *members: str | None) -> Iterator[str]:
+    """Yields a warning for each given name that no member has or had."""
+    names = select(schema.members.c.name).union(select(schema.removed_members.c.name))
+    for member in members:
+        if member is not None and (member,) not in view.rows(names):
+            yield f"There is no member {excerpt(member)}."
 
 
 def _of_filter(
@@ -105,10 +119,14 @@ def _of_filter(
     selection, scope = Selection.of(view, where), _scope(view, where)
     if where.model:
         yield from _of_model(view, where.model, subtypes=where.subtypes, is_empty=is_empty)
-    if is_empty and where.owner is not None:
-        names = select(schema.members.c.name).union(select(schema.removed_members.c.name))
-        if (where.owner,) not in view.rows(names):
-            yield f"There is no member {excerpt(where.owner)}."
+    if where.as_value and selection.where.custodian is None:
+        where = replace(where, conditions=(*where.conditions, where.as_value))
+        yield (
+            "Twins have a value called custodian, so custodian= tests it. For the member that has"
+            f" a twin, write {CUSTODIAN}=."
+        )
+    if is_empty:
+        yield from of_members(view, where.owner, selection.where.custodian)
     if is_empty and where.words:
         yield from islice(_of_enum_names(scope), 1)
         table = alias(schema.typed_values, "warnings").c

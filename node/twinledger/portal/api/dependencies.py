@@ -131,7 +131,7 @@ async def _filtering(request: Request) -> ApiRequest:
     for name, _ in pairs:
         if name in _NOT_CONDITIONS:
             detail = (
-                f"{_unknown(request, name)}, and the filters id, model, owner and retired;"
+                f"{_unknown(request, name)}, and the filters id, model, owner, custodian and retired;"
                 f" write {name}.eq to test a value of that name"
             )
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -188,7 +188,17 @@ FILTERS: Final = {
             "With `model`: also its subtypes and later versions. It may be a short name then.",
             {"type": "boolean"},
         ),
-        _filter("owner", "Only twins of this member.", {"type": "string"}),
+        _filter(
+            "owner",
+            "Only twins that this member owns today, also in a question about a past period.",
+            {"type": "string"},
+        ),
+        _filter(
+            "custodian",
+            "Only twins that this member has today. If twins have a value called `custodian`, it"
+            f" tests that; `{filters.CUSTODIAN}` never does.",
+            {"type": "string"},
+        ),
         _filter("id", "Only twins whose id or own name contains this text.", {"type": "string"}),
         _filter(filters.NAME, "Only twins whose own name contains this text.", {"type": "string"}),
         _filter(

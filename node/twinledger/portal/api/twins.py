@@ -23,6 +23,7 @@ from twinledger.mirror.past.advice import not_in_archive
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
     contents,
+    custody,
     details,
     facets,
     history,
@@ -75,6 +76,17 @@ router: Final = APIRouter(tags=["Twins"])
 _OWN_COLUMNS: Final = fields(
     id=Kind.TEXT, model=Kind.TEXT, owner=Kind.TEXT, version=Kind.INTEGER, retired=Kind.BOOLEAN
 )
+_CUSTODIAN: Final = Column(filters.CUSTODIAN, Kind.TEXT, attrgetter("custodian"))
+_LEG_COLUMNS: Final = (
+    *fields(member=Kind.TEXT),
+    *time_columns("from", attrgetter("from_us")),
+    *time_columns("to", attrgetter("to_us")),
+    *fields(**dict.fromkeys(("kind", "giver", "note", "reservation", "photo"), Kind.TEXT)),
+    *fields(container=Kind.TEXT, exact=Kind.BOOLEAN),
+    Column("report", Kind.TEXT, lambda leg: leg.report and leg.report.kind),
+    Column("authors", Kind.TEXT, lambda leg: " ".join(leg.origin.authors)),
+    Column("height", Kind.INTEGER, attrgetter("origin.height")),
+)
 _HISTORY_COLUMNS: Final = (
     Column("version", Kind.INTEGER, attrgetter("update.version")),
     Column("height", Kind.INTEGER, attrgetter("update.origin.height")),
@@ -99,7 +111,8 @@ async def list_twins(
         str | None,
         Query(
             description="The paths whose values to include, separated by commas. By default those"
-            " that are filtered or sorted by. `id:name` adds the twins' own names to a file.",
+            " that are filtered or sorted by. In a file, `id:name` adds the twins' own names, and"
+            " `twin:custodian` their custodians.",
             examples=["pressure,flow"],
         ),
     ] = None,
@@ -108,13 +121,13 @@ async def list_twins(
 ) -> Response:
     """Returns the twins that match a filter."""
     where = asker.where
-    if any(condition.as_path for condition in where.conditions):
+    if where.as_value or any(condition.as_path for condition in where.conditions):
         where = await asker.ask_at(at, selecting.resolved, where)
     named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
-    own = (*_OWN_COLUMNS, OWN_NAME) if OWN_NAME.name in paths else _OWN_COLUMNS
-    paths = [each for each in paths if each != OWN_NAME.name]
+    own = (*_OWN_COLUMNS, *(each for each in (OWN_NAME, _CUSTODIAN) if each.name in paths))
+    paths = [each for each in paths if each not in (OWN_NAME.name, _CUSTODIAN.name)]
     table = (*own, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
     shows_units = all_columns or options.form == "json"
     page = partial(
@@ -153,7 +166,7 @@ async def get_twin(
     """Returns all that you may read of a twin. Its `ETag` is its version.
 
     A proof covers its own fields, values and outgoing relationships, but not incoming ones, units,
-    rules and private samples. That of an old height may take a minute.
+    rules, its custodian and private samples. That of an old height may take a minute.
     """
     if options.wanted and time is not None:
         detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
@@ -271,6 +284,10 @@ async def get_evidence(
     max_kb: Annotated[
         int, Query(ge=KILOBYTES_MIN, le=KILOBYTES_MAX, description="The size of the file.")
     ] = KILOBYTES,
+    alarm: Annotated[
+        str | None,
+        Query(min_length=1, description="Show who had the twin during this alarm, and how long."),
+    ] = None,
 ) -> Response:
     """Makes one file of evidence for a dispute, and returns what it discloses and leaves out.
 
@@ -281,13 +298,20 @@ async def get_evidence(
         raise LedgerError(Code.BAD_REQUEST, "values names nothing; leave it out to get all values")
     from_us, to_us = time_of("from", start), time_of("to", to)
     names, links = split_names(values or ()), split_names(relationship or ())
-    request = CaseRequest(twin, from_us, to_us, names, with_parts, links, max_kb)
+    request = CaseRequest(twin, from_us, to_us, names, with_parts, links, max_kb, alarm or "")
     case = await make_case(asker.mirror, asker.identity, request)
     proof = case.proof if options.wanted else None
     response = await options.proven(case.notes, case.file_stem, proof)
     if options.as_file:
         response.headers.update(warnings_header(case.notes.left_out))
     return response
+
+
+@router.get("/twins/{twin}/custody", **describe(Page[custody.Leg], files=True))
+async def list_legs(asker: Asker, options: ListOptions, twin: TwinId, at: At = None) -> Response:
+    """Returns who had a twin's thing from when to when, the present custodian first."""
+    page = partial(custody.of_twin, twin_id=twin)
+    return await options.answer(asker, f"{twin}-custody", _LEG_COLUMNS, page, at)
 
 
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))

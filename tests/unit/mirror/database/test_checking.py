@@ -176,6 +176,7 @@ def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
     others = {"version_ranges", "replay_failures"}  # the first has its findings in record_versions
     others |= {"version_summaries", "version_checkpoints", "tree_pages"}  # see test_checkpoints
     others |= {it.name for it, since in schema.ADDED_IN.items() if since == 12}  # the lake's
+    others |= {it.name for it, since in schema.ADDED_IN.items() if since == 14}  # see test_custody
     others |= {it.name for it in schema.EPISODE_TABLES}  # see episodes/test_upkeep
     assert {*TAMPERED, *others} == {*schema.metadata.tables, "samples"}
     for statement, _ in TAMPERED.values():
@@ -187,7 +188,7 @@ def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
     assert in_state == {
         "records",
         "record_versions",
-        *(table.name for table in schema.STATE_TABLES),
+        *(table.name for table in schema.STATE_TABLES if table.name not in others),
     }
     assert "series pump mode: is missing, though the records have it" in map(str, report.findings)
 

@@ -19,6 +19,7 @@ NOT_IN_CHANGES = {
     *("raise_event", "close_alarm", "end_rule"),
     *("put_content", "share_content", "erase_content"),
     *("bind_series", "unshare_series", "erase_series"),
+    *("hand_over", "report_custody"),
 }
 """The kinds that change no public property, no relationship and no field of the twin itself."""
 

@@ -1,4 +1,4 @@
-"""Fleet rules in SQL decide as the node's code does, whatever happens to the twins and policies."""
+"""Fleet rules and custody in SQL decide as the node's code does, whatever happens to the twins."""
 
 import random
 from collections import Counter
@@ -7,6 +7,7 @@ import pytest
 from sqlalchemy import literal, select
 
 from tests.support.execution.chain import MAKER, START_US, UTILITY, signer
+from tests.support.mirror.carried import handing
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.twins.build import model
 from twinledger.client import operations as op
@@ -18,6 +19,7 @@ from twinledger.mirror.database.connecting import driver_of
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
+from twinledger.twins.access import Ground
 from twinledger.twins.access_rules import Effect, FleetRule, Permission
 from twinledger.twins.fleets import fleet_of_twin
 from twinledger.twins.reading import find_twin
@@ -30,7 +32,9 @@ PACK, PACK_2, BIG, HUGE, PACKER = (
 )
 MODELS = (PACK, PACK_2, BIG, HUGE, PACKER, "Pack", "Pack;1")
 READERS = {"utility/delegate": Role.DELEGATE, "maker/operator": Role.OPERATOR}
+READERS |= {"maker/device": Role.DEVICE}
 SUBJECTS = ("everyone", "everyone:delegate", "member:maker", "identity:utility/delegate")
+SUBJECTS += ("custodian", "custodian:operator", "custodian:device")
 PATHS = ("", "", "reported", "reported/a", "reported/a/b", "reported/ab", "telemetry/soh")
 KEYS = ("reported/a/b", "reported/ab", "telemetry/soh", "desired/a")
 TWINS = [f"pack-{number}" for number in range(14)]
@@ -38,6 +42,7 @@ TWINS = [f"pack-{number}" for number in range(14)]
 
 def begin(mirrored: Mirrored) -> None:
     mirrored.upgrade()
+    mirrored.upgrade(3)
     definitions = [model(PACK), model(PACK_2), model(PACKER)]
     definitions += [model(BIG, extends=[PACK]), model(HUGE, extends=[BIG])]
     mirrored.run(*map(op.register_model, definitions))
@@ -57,6 +62,7 @@ def any_operation(choices: random.Random) -> Operation:
     weighted = {
         7: op.put_fleet_rule(pick(MODELS), rule),
         5: op.delete_fleet_rule(pick(MODELS), subject, path=path, effect=effect),
+        6: handing(twin_id, *choices.sample(["utility", "maker"], 2)),
         4: op.put_rule(twin_id, rule),
         3: op.put_sign_off(twin_id, sign_off),
         2: Operation(migrate_twin=MigrateTwin(twin_id=twin_id, model=pick(MODELS[:5]))),
@@ -83,6 +89,11 @@ def compare(mirrored: Mirrored, reader: str, seen: Counter[str]) -> None:
             )
             for key in KEYS:
                 decision = access.decide(view.reader, Permission.READ, key)
+                if decision.rule and decision.rule.subject.of_custodian:
+                    seen[f"custodian {decision.allowed}"] += 1
+                seen["held"] += decision.ground is Ground.DEFAULT and not reader.startswith(
+                    twin.owner
+                )
                 if isinstance(decision.rule, FleetRule):
                     seen["granted" if decision.allowed else "revoked"] += 1
                     seen["inherited"] += not twin.model.startswith(decision.rule.model)
@@ -106,7 +117,15 @@ def test_the_rules_in_sql_decide_as_the_nodes_code_does_after_any_operations(dat
             for reader in READERS:
                 compare(mirrored, reader, seen)
         assert check(mirrored.database).findings == ()
-    assert {*+seen} == {"granted", "revoked", "inherited", "guarded"}
+    assert {*+seen} == {
+        "granted",
+        "revoked",
+        "inherited",
+        "guarded",
+        "held",
+        "custodian True",
+        "custodian False",
+    }
 
 
 @pytest.mark.slow

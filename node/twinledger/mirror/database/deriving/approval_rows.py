@@ -46,6 +46,16 @@ def twins(key: Values, raw: bytes) -> list[Values]:
     return [(twin_id, buyers.get(twin_id)) for twin_id in record.twins]
 
 
+def hand_overs(key: Values, raw: bytes) -> list[Values]:
+    """Returns a record's rows of `approval_hand_overs`, without the number."""
+    messages = (each.hand_over for each in ApprovalRecord.decode(key[0], raw).messages())
+    return [
+        (position, it.twin_id, it.giver, it.receiver, it.container or None)
+        for position, it in enumerate(messages)
+        if it.twin_id
+    ]
+
+
 def attempts(
     receipt: Receipt, refusals: Iterable[Refusal], transaction: Values, time_us: int
 ) -> list[Values]:

@@ -26,6 +26,7 @@ from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
+from twinledger.twins import custody
 from twinledger.twins.access_rules import RELATIONSHIPS as RELATIONSHIP_PATHS
 from twinledger.twins.access_rules import AnyRule, Permission
 from twinledger.twins.approvals import APPROVALS
@@ -102,6 +103,24 @@ def _parts(count: int) -> Callable[[str], Values]:
 def _twin(key: Values, raw: bytes) -> list[Values]:
     twin = TwinRecord.decode(TwinId(key[0]), raw)
     return [(twin.model, twin.owner, twin.version, twin.retired, twin.successor_id)]
+
+
+def _custody(_key: Values, raw: bytes) -> list[Values]:
+    record = custody.CustodyRecord.decode(raw)
+    return [(record.custodian, record.since_us, record.entries, record.report or None)]
+
+
+def _entry_key(name: str) -> Values:
+    twin_id, _, number = name.partition("/#")
+    return twin_id, int(number)
+
+
+def _custody_entry(_key: Values, raw: bytes) -> list[Values]:
+    it = custody.CustodyEntry.decode(raw)
+    texts = storable(it.note), storable(it.reservation)
+    details = (each or None for each in (*texts, it.seen, it.photo, it.photo_version, it.container))
+    passage = it.kind.value, it.giver, it.receiver, it.since_us
+    return [(*passage, *details, *origin_columns(it.origin))]
 
 
 def _property(_key: Values, raw: bytes) -> list[Values]:
@@ -331,6 +350,8 @@ def _votes(key: Values, raw: bytes) -> list[Values]:
 
 PROJECTIONS: Final = {
     TWINS: (Projection(schema.twins, _whole, _twin),),
+    custody.CUSTODY: (Projection(schema.custody, _whole, _custody),),
+    custody.ENTRIES: (Projection(schema.custody_entries, _entry_key, _custody_entry),),
     PROPERTIES: (
         Projection(schema.properties, _parts(3), _property),
         Projection(schema.typed_values, _parts(2), _typed_property),
@@ -356,6 +377,7 @@ PROJECTIONS: Final = {
         Projection(schema.approvals, _number, approval_rows.approval),
         Projection(schema.approval_seats, _number, approval_rows.seats),
         Projection(schema.approval_twins, _number, approval_rows.twins),
+        Projection(schema.approval_hand_overs, _number, approval_rows.hand_overs),
     ),
     MODELS: (Projection(schema.models, _whole, _model),),
     rule_records.RULES: (Projection(schema.twin_rules, _whole, _rule_head),),

@@ -1,6 +1,7 @@
 """Reads times and filters on twins, from a URL's parameters or from a search box.
 
     model=M  owner=O  retired=true  id=TEXT     the twin's own fields; `id` is a part of the id
+    custodian=M                                 who has it, unless twins have a value of that name
     PATH=V   PATH.OPERATOR=V                    its values
     *.contains=TEXT                             its id, or any text in its properties
 
@@ -43,6 +44,8 @@ _DIGITS: Final = re.compile(r"[0-9]+")
 _SHORT_WORD: Final = re.compile(r"[!-~]{1,2}")
 NAME: Final = "id:name"
 """The parameter for a part of an own name. Unlike `id`, it finds no "2" in an escaped space."""
+CUSTODIAN: Final = "twin:custodian"
+"""The parameter for the present custodian. Unlike `custodian`, it never tests a value."""
 SEARCH: Final = "*.contains"
 """The parameter for a word of a search. No path in a filter has a star."""
 
@@ -104,6 +107,9 @@ class Filter:
         subtypes: Whether `model` includes its subtypes and later versions, and may be a short name.
         words: Texts that the own name or a property contains, in any case.
         name_parts: Texts that the own name contains, in any case.
+        custodian: The member that has the twin's thing.
+        as_value: The other meaning of `custodian`, which counts if twins have such a value.
+        twin_ids: If not None, only these twins. No parameter gives it.
     """
 
     model: str | None = None
@@ -114,6 +120,9 @@ class Filter:
     subtypes: bool = False
     words: tuple[str, ...] = ()
     name_parts: tuple[str, ...] = ()
+    custodian: str | None = None
+    as_value: Condition | None = None
+    twin_ids: tuple[str, ...] | None = None
 
 
 EVERY_TWIN: Final = Filter()
@@ -146,6 +155,8 @@ def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
             result = replace(result, words=(*result.words, _storable(name, text)))
         elif name == NAME:
             result = replace(result, name_parts=(*result.name_parts, _storable(name, text)))
+        elif name == CUSTODIAN or (name == "custodian" and _is_only_custodian(pairs)):
+            result = _with_custodian(result, name, text)
         elif name in _FIELDS:
             result = _with_field(result, name, _storable(name, text))
         else:
@@ -206,6 +217,17 @@ def _with_field(before: Filter, name: str, text: str) -> Filter:
     if name == "retired":
         return replace(before, retired=_truth(name, text))
     return replace(before, model=text) if name == "model" else replace(before, owner=text)
+
+
+def _is_only_custodian(pairs: list[tuple[str, str]]) -> bool:
+    return sum(name in (CUSTODIAN, "custodian") for name, _ in pairs) == 1
+
+
+def _with_custodian(before: Filter, name: str, text: str) -> Filter:
+    if before.custodian is not None:
+        raise _refusal(name, "it is given twice")
+    as_value = None if name == CUSTODIAN else _condition(name, text)
+    return replace(before, custodian=_storable(name, text).strip('"'), as_value=as_value)
 
 
 def _condition(name: str, text: str) -> Condition:

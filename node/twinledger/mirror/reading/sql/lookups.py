@@ -173,6 +173,16 @@ class Moment:
         query = select(twin.c[name]).where(twin.c.twin_id == twin_id)
         return query.correlate_except(twin).scalar_subquery()
 
+    def custodian(self, twin_id: Sql) -> Sql:
+        """Returns the member that has a twin at the view's height."""
+        if not self.view.is_past:
+            return rights.custodian_of(twin_id)
+        entry = alias(schema.custody_entries, "custodian")
+        query = select(entry.c.receiver).where(entry.c.twin_id == twin_id)
+        query = query.where(entry.c.height <= self.view.height).order_by(entry.c.number.desc())
+        last = query.limit(1).correlate_except(entry).scalar_subquery()
+        return func.coalesce(last, self.field(twin_id, "owner"))
+
     def change(self, twin_id: Sql | str, key: Sql | str, pick: Pick) -> Sql:
         """Returns `pick` of the row in `changes` that counts at this moment, ignoring rights."""
         change = alias(schema.changes, "change")

@@ -5,10 +5,10 @@ cursors. So `Access.decide` is restated here for the permission to read, over th
 Tests compare the two on random policies, and `confirm` gives the node's own code the last word.
 
 Fleet rules join a twin's own as in `Policy.with_fleet`. They are part of a query only if one names
-the reader, so nobody else pays for them.
+the reader, so nobody else pays for them. The same holds for custody.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from sqlalchemy import (
@@ -30,7 +30,8 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import WHOLE_TWIN, subjects_of, upwards
+from twinledger.twins.access import KEEPERS
+from twinledger.twins.access_rules import WHOLE_TWIN, subjects_of, subjects_of_custodian, upwards
 
 _GRANT: Final = "grant"
 
@@ -47,11 +48,10 @@ def reads(view: View, twin_id: Sql, key: str | Sql) -> Sql:
         .limit(1)
         .correlate_except(rule)
     )
-    by_default = (
-        select(twin.c.owner == view.reader.member)
-        .where(twin.c.twin_id == twin_id)
-        .correlate_except(twin)
-    )
+    is_own: Sql = twin.c.owner == view.reader.member
+    if view.reader.role in KEEPERS and _has_custody(view):
+        is_own = or_(is_own, _is_custodian(view, twin.c.twin_id))
+    by_default = select(is_own).where(twin.c.twin_id == twin_id).correlate_except(twin)
     return func.coalesce(by_rule.scalar_subquery(), by_default.scalar_subquery()) == true()
 
 
@@ -71,23 +71,28 @@ def sees(view: View, twin_id: Sql) -> Sql:
 
 
 def may_be_written(view: View, twin_id: Sql) -> Sql:
-    """Returns a condition that holds for every twin of which the reader may write anything."""
-    twin, subjects = (
-        alias(schema.twins, "writes").c,
-        subjects_of(view.reader.identity, view.reader.role),
-    )
+    """Returns a condition that holds for every twin of which the reader may write anything.
 
-    def granted(rule: FromClause, column: str) -> Select[Any]:
+    The photos that a custodian may add by default do not count.
+    """
+    twin = alias(schema.twins, "writes").c
+
+    def granted(rule: FromClause, column: str, subjects: Sequence[str]) -> Select[Any]:
         query = select(rule.c[column]).where(rule.c.subject.in_(subjects), _in_force(view, rule))
         return query.where(rule.c.effect == _GRANT, rule.c.permissions.contains("write"))
 
-    by_owner: Sql = twin.owner.in_(granted(alias(schema.fleet_rules, "writes"), "owner"))
+    def by_rules(subjects: Sequence[str]) -> Sql:
+        return or_(
+            twin.owner.in_(granted(alias(schema.fleet_rules, "writes"), "owner", subjects)),
+            twin.twin_id.in_(granted(alias(schema.rules, "writes"), "twin_id", subjects)),
+        )
+
+    grounds = [by_rules(subjects_of(view.reader.identity, view.reader.role))]
     if view.reader.role is not Role.AUDITOR:
-        by_owner = or_(twin.owner == view.reader.member, by_owner)
-    return or_(
-        select(twin.twin_id).where(twin.twin_id == twin_id, by_owner).exists(),
-        twin_id.in_(granted(alias(schema.rules, "writes"), "twin_id")),
-    )
+        grounds.insert(0, twin.owner == view.reader.member)
+    if subjects := _custodian_subjects(view):
+        grounds.append(and_(by_rules(subjects), _is_custodian(view, twin.twin_id)))
+    return select(twin.twin_id).where(twin.twin_id == twin_id, or_(*grounds)).exists()
 
 
 def candidates(view: View) -> CompoundSelect[Any]:
@@ -97,6 +102,7 @@ def candidates(view: View) -> CompoundSelect[Any]:
         select(twin.c.twin_id).where(twin.c.owner == view.reader.member),
         select(rule.c.twin_id).where(_applies(view, rule), rule.c.effect == _GRANT),
         *([_granted_fleets(view)] if _has_fleet_rules(view) else []),
+        *([_in_custody(view)] if _has_custody(view) else []),
     )
 
 
@@ -113,7 +119,7 @@ def confirm(view: View, twin_id: str, keys: Iterable[str] = ()) -> None:
 def _rules_of(view: View, twin_id: Sql, role: str) -> tuple[FromClause, Sql]:
     """Returns rows with `path` and `effect`, and which of them apply to the reader and a twin."""
     rule = alias(schema.rules, role)
-    applies = and_(rule.c.twin_id == twin_id, _applies(view, rule))
+    applies = and_(rule.c.twin_id == twin_id, _applies(view, rule, rule.c.twin_id))
     if not _has_fleet_rules(view):
         return rule, applies
     own = select(rule.c.path, rule.c.effect).where(applies).correlate_except(rule)
@@ -125,9 +131,49 @@ def _has_fleet_rules(view: View) -> bool:
     rule = schema.fleet_rules
 
     def look() -> bool:
-        return view.row(select(rule.c.owner).where(_applies(view, rule)).limit(1)) is not None
+        subjects = subjects_of_custodian(view.reader.identity, view.reader.role)
+        query = select(rule.c.owner).where(rule.c.subject.in_(subjects), rule.c.reads)
+        return view.row(query.where(_in_force(view, rule)).limit(1)) is not None
 
     return view.once(_has_fleet_rules, look)
+
+
+def _in_custody(view: View) -> Select[Any]:
+    """Returns a query for the twins whose record of custody names the reader's member."""
+    custody = alias(schema.custody, "in_custody").c
+    return select(custody.twin_id).where(custody.custodian == view.reader.member)
+
+
+def _has_custody(view: View) -> bool:
+    return view.once(_has_custody, lambda: view.row(_in_custody(view).limit(1)) is not None)
+
+
+def _custodian_subjects(view: View) -> list[str]:
+    """Returns the subjects that match the reader only as a custodian, if any rule has one."""
+
+    def look() -> list[str]:
+        key = view.reader.identity, view.reader.role
+        subjects = [it for it in subjects_of_custodian(*key) if it not in subjects_of(*key)]
+        tables = schema.rules.c, schema.fleet_rules.c
+        named = (select(it.subject).where(it.subject.in_(subjects)).exists() for it in tables)
+        return subjects if view.scalar(select(or_(*named))) else []
+
+    return view.once(_custodian_subjects, look)
+
+
+def custodian_of(twin_id: Sql) -> Sql:
+    """Returns the member that has a twin now."""
+    twin, custody = alias(schema.twins, "custodian_of"), alias(schema.custody, "custodian_of")
+    holder = select(custody.c.custodian).where(custody.c.twin_id == twin_id)
+    owner = select(twin.c.owner).where(twin.c.twin_id == twin_id)
+    return func.coalesce(
+        holder.correlate_except(custody).scalar_subquery(),
+        owner.correlate_except(twin).scalar_subquery(),
+    )
+
+
+def _is_custodian(view: View, twin_id: Sql) -> Sql:
+    return custodian_of(twin_id) == view.reader.member
 
 
 def _fleet_rules_of(view: View, twin_id: Sql) -> Select[Any, Any]:
@@ -144,7 +190,8 @@ def _fleet_rules_of(view: View, twin_id: Sql) -> Select[Any, Any]:
     )
     return (
         select(rule.c.path, rule.c.effect)
-        .where(twin.c.twin_id == twin_id, rule.c.owner == twin.c.owner, _applies(view, rule))
+        .where(twin.c.twin_id == twin_id, rule.c.owner == twin.c.owner)
+        .where(_applies(view, rule, twin.c.twin_id))
         .where(or_(rule.c.family == twin.c.model, inherits.correlate_except(family).exists()))
         .where(~guarded.correlate_except(sign_off).exists())
         .correlate_except(rule, twin)
@@ -178,9 +225,11 @@ def _in_force(view: View, item: FromClause) -> Sql:
     return or_(item.c.expires_at_us.is_(None), item.c.expires_at_us > view.visibility.time_us)
 
 
-def _applies(view: View, rule: FromClause) -> Sql:
-    return and_(
-        rule.c.subject.in_(subjects_of(view.reader.identity, view.reader.role)),
-        rule.c.reads,
-        _in_force(view, rule),
-    )
+def _applies(view: View, rule: FromClause, twin_id: Sql | None = None) -> Sql:
+    """Returns whether a rule is about the reader's reading. Those for a custodian need a twin."""
+    own = subjects_of(view.reader.identity, view.reader.role)
+    matches: Sql = rule.c.subject.in_(own)
+    if twin_id is not None and (subjects := _custodian_subjects(view)):
+        is_met = or_(matches, _is_custodian(view, twin_id))
+        matches = and_(rule.c.subject.in_([*own, *subjects]), is_met)
+    return and_(matches, rule.c.reads, _in_force(view, rule))

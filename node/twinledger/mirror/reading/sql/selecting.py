@@ -150,6 +150,10 @@ class Selection:
         tests = [search_words.is_in_id(view, twin_id, part) for part in self.where.id_parts]
         tests += [search_words.is_in_name(view, twin_id, part) for part in self.where.name_parts]
         tests += [moment.field(twin_id, name).in_(wanted) for name, wanted in self._fields()]
+        if self.where.custodian is not None:
+            tests.append(moment.custodian(twin_id) == self.where.custodian)
+        if self.where.twin_ids is not None:
+            tests.append(twin_id.in_(listed_ids(view, self.where.twin_ids)))
         if self.excluded:
             tests.append(moment.field(twin_id, "model").not_in(sorted(self.excluded)))
         tests += [typed_lookups.holds(view, twin_id, each) for each in self.predicates]
@@ -198,6 +202,10 @@ class Selection:
     def supersets(self) -> list[Ids]:
         """Queries by rights and by values, each of which includes all selected twins."""
         queries: list[Ids] = [] if self.view.visibility.whole else [rights.candidates(self.view)]
+        if self.where.twin_ids is not None:
+            queries.append(listed_ids(self.view, self.where.twin_ids))
+        if self.where.custodian is not None and not self.moment.from_history:
+            queries.append(ever_with(self.where.custodian))
         for predicate in () if self.moment.from_history else self.predicates:
             if predicate.comparisons or not predicate.negated:
                 ranges = [*typed_lookups.indexed_ids(self.view, predicate)]
@@ -223,8 +231,26 @@ class Selection:
         return func.coalesce(query.scalar_subquery(), 0)
 
 
+def ever_with(member: str) -> Ids:
+    """Returns a query for the twins that a member owns, or of which it has an entry of custody."""
+    twin, entry = alias(schema.twins, "ever_with").c, alias(schema.custody_entries, "ever_with").c
+    return union_all(
+        select(twin.twin_id).where(twin.owner == member),
+        select(entry.twin_id).where(entry.receiver == member),
+    )
+
+
 def resolved(view: View, where: Filter) -> Filter:
-    """Returns a filter in which ``flow.in=5`` is about `flow.in`, if twins have that path."""
+    """Returns a filter in which ``flow.in=5`` or ``custodian=a`` tests a path that twins have."""
+    if (value := where.as_value) is not None:
+        scope = replace(where, conditions=(), custodian=None, as_value=None)
+        is_value = view.once(
+            (resolved, scope, view.height),
+            lambda: Selection.of(view, scope).having(Predicate(value.path)).count(1),
+        )
+        where = replace(where, as_value=None)
+        if is_value:
+            where = replace(where, conditions=(*where.conditions, value), custodian=None)
 
     def meant(condition: Condition) -> Condition:
         if (other := condition.as_path) is None:
