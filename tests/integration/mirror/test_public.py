@@ -6,12 +6,10 @@ import signal
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 
 import psutil
 import pytest
-import requests
 from playwright.sync_api import Browser, Page, expect
 
 from tests.support.certificates.web_certificate import write_certificate
@@ -20,45 +18,14 @@ from tests.support.cli.user import WITHIN_S, until
 from tests.support.mirror import products
 from tests.support.mirror.browser import PHONE, chromium, scrolls_sideways, tab, watched  # noqa: F401
 from tests.support.mirror.mirror_run import MirrorRun
+from tests.support.mirror.public_site import Site, get, status_at
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
-from twinledger.client.blocking.generated import SyncLedger
 from twinledger.mirror.following.status_file import read_running
 from twinledger.portal.public import settings
 from twinledger.proofs.verify import verify
-
-
-@dataclass
-class Site:
-    mirror: MirrorRun
-    ledger: SyncLedger
-    settings: settings.PublicSettings
-
-    def write(self, *operations: op.Operation) -> None:
-        self.mirror.wait_for(self.ledger.submit(*operations).height)
-
-    def publish(self, **changes: object) -> None:
-        path = self.mirror.folder / settings.FILE_NAME
-        self.settings = self.settings.changed(**changes)
-        settings.replace(path, settings.read(path), self.settings)
-
-    def url(self, twin_id: str) -> str:
-        return self.settings.address_of(twin_id)
-
-
-def get(url: str, certificate: str | bool = True) -> requests.Response:
-    with requests.Session() as session:
-        session.trust_env = False
-        return session.get(url, timeout=WITHIN_S, verify=certificate)
-
-
-def status_at(url: str) -> int | None:
-    try:
-        return get(url).status_code
-    except requests.ConnectionError:
-        return None
 
 
 def problem_in(folder: Path) -> str:

@@ -111,7 +111,7 @@ def test_it_says_what_becomes_public_and_changes_nothing_without_a_yes(owner: Ow
     assert publication.parts == (PartRelationship(name="contains"),)
     assert f"Back up {owner.file}" in done
     assert "not listed until you publish Cell" in done
-    assert f"Twins of {NEWER} have no page" in done
+    assert f"Twins of {NEWER} are not published" in done
     assert "No page is served while the mirror is stopped" in done
     assert owner.stored.address_of("pack-7") in owner.user.follow(
         Step.PRINT_LABEL, done, twin="pack-7"
@@ -163,14 +163,14 @@ def test_it_says_what_a_buyer_may_miss_and_which_twins_lost_their_page(owner: Ow
     assert "only the first 3 values (a, b, c)" in added
     assert "as a part, these are left out: note." in added
     owner.type("publish", "add", BATTERY, "--yes")
-    assert owner.json("publish", "list")["warnings"][:3] == [
+    *warnings, migrated = owner.json("publish", "list")["warnings"][:3]
+    assert warnings == [
         "On 1 twin of Bike, reported/box is stored in another form, so no page shows it.",
         "On 1 twin of Bike, reported/note is probably too large, so no page shows it.",
-        (
-            f"Twins of {NEWER} have no page (1 now), also if they were migrated there with a label:"
-            " publish each version and subtype itself."
-        ),
     ]
+    assert f"Twins of {NEWER} are not published (1 now)" in migrated
+    owner.user.follow(Step.PUBLISH, migrated, answer="y\n", values="soh")
+    assert owner.stored.publication(NEWER)
 
 
 def test_a_preview_has_the_chosen_values_and_only_parts_that_have_a_page(owner: Owner) -> None:
@@ -205,7 +205,7 @@ def test_a_label_works_again_after_everything_was_withdrawn(owner: Owner) -> Non
     assert owner.json("twin", "qr", "pack-7")["labels"] == [label]
 
 
-def test_a_migration_and_a_transfer_say_that_they_end_a_page(
+def test_a_migration_and_a_transfer_say_what_becomes_of_the_label(
     owner: Owner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def migrate() -> str:
@@ -214,13 +214,50 @@ def test_a_migration_and_a_transfer_say_that_they_end_a_page(
     monkeypatch.setenv("TWINLEDGER_MIRROR__DIR", str(owner.file.parent))
     assert "public page" not in migrate()
     owner.type("publish", "add", BATTERY, "--yes")
-    assert "The migration ends the public page of pack-7" in migrate()
+    assert "pack-7 keeps working, but its public page shows no values" in migrate()
     sale = owner.user.attempt(
         "access", "transfer", "pack-7", "maker", "--dry-run", *owner.where[:2]
     )
-    assert "The transfer ends the public page of pack-7" in sale.output
+    assert "its public page shows only what maker chooses" in sale.output
     owner.type("publish", "add", NEWER, "--yes")
     assert "public page" not in migrate()
+
+
+def test_a_buyer_chooses_for_old_labels_and_withdrawing_ends_that_too(
+    owner: Owner, tmp_path: Path
+) -> None:
+    def chosen() -> tuple[list[list[str]], list[str]]:
+        choice = owner.json("publish", "labels")
+        return [each["values"] for each in choice["publications"]], choice["withdrawn"]
+
+    words = ("publish", "labels", BATTERY, "--values")
+    owner.fail("did you mean soh?", *words, "sohh", "--yes")
+    owner.fail("price is private", *words, "price", "--yes")
+    assert "that utility owns it" in owner.fail("nothing was changed", *words, "soh", text="n\n")
+    assert chosen() == ([], [])
+    owner.type("publish", "withdraw", "--twin", "pack-8")
+    owner.type(*words, "soh,heat", "--yes")
+    assert chosen() == ([["reported/soh", "telemetry/heat"]], ["pack-8"])
+    with owner.site.sync() as ledger, Followed(owner.site.profile_file, owner.file.parent) as it:
+        it.reaches(ledger.linearize())
+        clerk = Identity.generate("utility/buyer")
+        ledger.identities.admit(clerk.name, clerk.public_key, Role.OPERATOR)
+    narrowed = owner.type("publish", "add", BATTERY, "--values", "soh", "--yes")
+    assert "also show telemetry/heat" in narrowed
+    owner.user.follow(Step.PUBLISH_LABELS, narrowed, answer="y\n")
+    operator = owner.acting_as(clerk, tmp_path)
+    operator.fail("only an admin chooses", *words, "heat", "--yes")
+    no_mirror = operator.where[:2]
+    owner.user.fail("ACCESS_DENIED", "twin", "set", "label-choice.utility", "choice=x", *no_mirror)
+    owner.user.type("publish", "withdraw", "--twin", "pack-7", "--labels", *owner.where[:2])
+    assert chosen() == ([["reported/soh"]], ["pack-7", "pack-8"])
+    assert "may be unchanged" in operator.type("publish", "withdraw", BATTERY)
+    owner.type("publish", "add", BATTERY, "--yes")
+    assert "follow this too" in owner.type("publish", "withdraw", BATTERY)
+    assert chosen()[0] == []
+    with owner.site.sync() as ledger, Followed(owner.site.profile_file, owner.file.parent) as it:
+        ledger.twins.retire("label-choice.utility")
+        it.reaches(ledger.linearize())
 
 
 def test_an_address_that_is_unfit_for_a_label_or_ends_labels_is_announced(owner: Owner) -> None:

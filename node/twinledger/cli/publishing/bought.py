@@ -12,6 +12,7 @@ from typing import Final
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Effect, Ledger, Operation, Permission, Role, Twin, operations
+from twinledger.client.internal.connection import redirected
 from twinledger.dtdl.parser import parse
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -127,7 +128,7 @@ async def model_named(ledger: Ledger, name: str) -> str:
     """Returns the one model or free label that a name stands for, or raises BAD_REQUEST."""
     if name and await _examples(ledger, names.model(name), 1):
         return name
-    registered = [each.id async for each in ledger.models.list()]
+    registered = [each.model.id async for each in ledger.models.list()]
     meant = [name] if name in registered else abbreviated_by(name, registered)
     if len(meant) > 1:
         meant = [each for each in meant if await _examples(ledger, each, 1)] or meant
@@ -169,9 +170,10 @@ def _keys_of(twin: Twin) -> list[str]:
 async def _examples(ledger: Ledger, model: str, count_max: int) -> list[Twin]:
     twins = list[Twin]()
     listing = ledger.twins.list(owner=company_of(ledger), model=model)
-    async with aclosing(listing):
-        while len(twins) < count_max and (twin := await anext(listing, None)):
-            twins.append(twin)
+    with redirected(lambda _: None):  # it is meant that other versions are left out
+        async with aclosing(listing):
+            while len(twins) < count_max and (twin := await anext(listing, None)):
+                twins.append(twin)
     return twins
 
 
@@ -192,7 +194,7 @@ async def _model_of_choice(ledger: Ledger) -> tuple[str, list[Operation]]:
     granted = (namespace for namespace, holder in consortium.namespaces if holder == company)
     model_id = f"{next(granted, f'dtmi:{company}')}:{_MODEL};1"
     with suppress_codes(Code.MODEL_NOT_FOUND):
-        return (await ledger.models.get(model_id)).id, []
+        return (await ledger.models.get(model_id)).model.id, []
     content = {"@type": "Property", "name": PATH, "schema": "string"}
     document = {"@context": "dtmi:dtdl:context;3", "@id": model_id, "@type": "Interface"}
     (model,) = parse({_MODEL: json.dumps(document | {"contents": [content]})}).models

@@ -29,6 +29,7 @@ from twinledger.twins.models.family import abbreviated_by
 
 _LEDGER_SECONDS_MAX: Final = 5.0
 """A mirror's own pages can be withdrawn while no node answers."""
+_FOR_LABELS: Final = "For the labels that former owners printed, add --labels"
 _Chosen = TypeVar("_Chosen", bound=Selection)
 
 
@@ -75,7 +76,7 @@ def withdraw(
     if only_labels:
         _withdraw_labels(connection, model, sorted(set(twin_ids)), undo=undo, yes=yes)
         return
-    site = Site.open(connection, files)
+    site = _own_site(connection, files)
     old = site.stored_or_new()
     named = [_published_model(old, model)] if model else sorted(set(twin_ids))
     if undo:
@@ -103,6 +104,15 @@ def withdraw(
             " chosen values for those, have an admin repeat this with --labels."
         )
     report(site, new, {"restored" if undo else "withdrawn": named}, text, warnings)
+
+
+def _own_site(connection: Connection, files: Files) -> Site:
+    try:
+        return Site.open(connection, files)
+    except LedgerError as error:
+        if error.code is not Code.CONFIG_INVALID:
+            raise
+        raise LedgerError(error.code, f"{error.detail}. {_FOR_LABELS}") from None
 
 
 def _changed(old: _Chosen, named: Sequence[str], *, is_model: bool, undo: bool) -> _Chosen:
@@ -144,7 +154,7 @@ def _published_model(current: Selection, name: str) -> str:
         choice = ", ".join(meant or published) or "nothing"
         detail = f"{excerpt(name)} {fault}; you can withdraw {choice}, or a twin with --twin"
         if isinstance(current, PublicSettings):
-            detail += ". For the labels that former owners printed, add --labels"
+            detail += f". {_FOR_LABELS}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return meant[0]
 

@@ -11,7 +11,7 @@ from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import operations as op
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import choosing
-from twinledger.portal.public.content import PublicContent, Status, public_content
+from twinledger.portal.public.content import Blank, PublicContent, Status, public_content
 from twinledger.portal.public.settings import Publication
 from twinledger.portal.public.words import Words, languages_of
 
@@ -59,10 +59,10 @@ def test_an_unknown_unpublished_or_withdrawn_twin_has_no_content(mirrored: Mirro
     assert (list(keys_of(content)), content.more_parts) == (["pack", "pack-fuse"], False)
 
 
-def test_a_sold_twin_has_no_page_and_is_no_listed_part(mirrored: Mirrored):
+def test_a_sold_twin_has_a_blank_page_and_is_no_listed_part(mirrored: Mirrored):
     mirrored.run(*products.pack("sold"))
     mirrored.run(op.transfer_twin("sold-m1", "maker"), by=[UTILITY, MAKER])
-    assert content_of(mirrored, "sold-m1") is None
+    assert content_of(mirrored, "sold-m1") == Blank("sold-m1")
     assert "sold-m1" not in str(keys_of(content_of(mirrored, "sold")))
 
 
@@ -120,12 +120,14 @@ def test_languages_are_ordered_by_their_weights(header: str, languages: tuple[st
     assert languages_of(header) == languages
 
 
-def test_a_publication_is_chosen_and_counts_the_twins_that_were_sold(mirrored: Mirrored):
+def test_a_publication_is_chosen_and_counts_the_twins_that_were_traded(mirrored: Mirrored):
     mirrored.run(*(op.create_twin(f"bike-{n}", model="Bike", set={"km": n}) for n in range(3)))
     mirrored.run(op.create_twin("foreign", model="Bike"), by=[MAKER])
     mirrored.run(op.transfer_twin("bike-0", "maker"), by=[UTILITY, MAKER])
+    mirrored.run(op.create_twin("bought", model="Bike"), by=[MAKER])
+    mirrored.run(op.transfer_twin("bought", "utility"), by=[MAKER, UTILITY])
     with mirrored.database.reading() as connection:
         view = View.open(connection, UTILITY.identity, 0)
         reach = choosing.reach(view, SETTINGS, choosing.choose(view, "Bike", ["km"], [], []))
-    assert (reach.twins, reach.sold) == (2, 1)
+    assert (reach.twins, reach.sold, reach.bought) == (3, 1, 1)
     assert reach.values == (choosing.PublishedValue("reported/km", "", 2, 0, 0),)

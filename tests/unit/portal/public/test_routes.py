@@ -189,7 +189,7 @@ def test_the_same_address_gives_json_to_any_site(site: Site):
     document = answer.json()
     assert list(document) == [
         *("twin", "url", "model", "headline", "owner", "retired", "successor", "values", "parts"),
-        *("more_parts", "current_at_us", "stale", "chain_id", "proof"),
+        *("more_parts", "current_at_us", "stale", "chain_id", "proof", "published"),
     ]
     _, recall, *_, temperature = document["values"]
     assert recall == {"key": "reported/recall", "label": "Recall", "unit": None} | {
@@ -233,9 +233,21 @@ def test_every_address_without_a_page_gets_one_answer_and_a_wrong_code_costs_not
     answers = [site.get(path + suffix) for path in wrong]
     assert site.reads == 0
     site.write(op.transfer_twin("pack", "maker"), by=[UTILITY, MAKER])
+    site.publish(withdrawn={"pack"})
     answers += [site.get(site.path(it) + suffix) for it in ("none", "pack-hidden", "pack")]
     assert answers[0].status == 404
     assert all(each == answers[0] for each in answers)
+
+
+def test_a_sold_twins_address_answers_with_nothing_but_its_id(site: Site):
+    fields, proof = site.get(site.path("pack") + ".json").json().keys(), site.proof_address("pack")
+    site.write(op.transfer_twin("pack", "maker"), by=[UTILITY, MAKER])
+    page, document = site.get(site.path("pack")), site.get(site.path("pack") + ".json")
+    assert (page.status, document.status, site.get(proof).status) == (200, 200, 404)
+    assert b"Take over this item" in page.body
+    assert (document.json().keys(), document.json()["published"]) == (fields, False)
+    markup = page.body.partition(b"</style>")[2]
+    assert not re.search(rb"maker|utility|Pack|Battery|83\.3|pack-m1", markup + document.body)
 
 
 def test_a_proxy_may_keep_or_remove_the_sub_path(site: Site):
