@@ -160,8 +160,9 @@ class RuleRegistry:
         else:
             version, added, was_accepted = newest.version + 1 if newest else 1, True, False
         changes = [operations.add_rule(definition, version, offer_to=offer)] if added else []
-        if accept and not was_accepted:
-            changes.append(operations.accept_rule(name, version))
+        if accept and not was_accepted:  # its own author has written that line
+            needs_no_grant = definition.second.writes_without_grant
+            changes.append(operations.accept_rule(name, version, grant_writes=needs_no_grant))
         rule_id = version_name(name, version)
         # The other pitfalls are found in the stored form.
         pitfalls = checked.guesses if changes or was_accepted else checked.pitfalls
@@ -175,6 +176,7 @@ class RuleRegistry:
         self,
         version: str,
         *,
+        grant_writes: bool = False,
         authors: Sequence[Identity] = (),
         ignore_rules: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -185,14 +187,16 @@ class RuleRegistry:
         was added meanwhile is never accepted unseen. Each of its `pitfalls`, such as a missing
         right, is first issued as a `LedgerWarning`. If the version that it replaces has parties,
         `authors` lists all signers, this member's first; or use `Approvals.ask_for`. A version that
-        reads a private series, which it cannot see, needs `ignore_rules`.
+        reads a private series, which it cannot see, needs `ignore_rules`. One that `writes without
+        a grant` needs `grant_writes`.
 
         Raises:
-            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING or
-                TOO_MANY_ACCEPTED among others.
+            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, WRITES_NOT_GRANTED,
+                PARTY_MISSING or TOO_MANY_ACCEPTED among others.
         """
+        operation = acceptance(self, version, grant_writes=grant_writes)
         with consenting(ignore_rules=ignore_rules):
-            return await self._writer.commit(acceptance(self, version), timeout_seconds, authors)
+            return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def disable(
         self,
@@ -389,12 +393,12 @@ class RuleRegistry:
         return next((each for each in page.versions if version in (0, each.version)), None)
 
 
-def acceptance(rules: RuleRegistry, version: str) -> Operation:
+def acceptance(rules: RuleRegistry, version: str, *, grant_writes: bool = False) -> Operation:
     """Returns the operation of `RuleRegistry.accept`."""
     name, number = rules._split(version)  # noqa: SLF001 - its own module
     if not number:
         raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
-    return operations.accept_rule(name, number)
+    return operations.accept_rule(name, number, grant_writes=grant_writes)
 
 
 async def rule_addition(

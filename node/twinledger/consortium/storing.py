@@ -24,6 +24,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, StateView, split_leaf
 
 DEAD_MEMBERS: Final = b"dead-member/"
+RELEASED: Final = b"released/"
 DEAD_NODES: Final = b"dead-node/"
 DEAD_KEYS: Final = b"dead-key/"
 ENDORSEMENTS: Final = b"endorsement/"
@@ -104,6 +105,19 @@ def check_new_member(state: StateView, member: Member) -> None:
 def is_removed(state: StateView, name: MemberName) -> bool:
     """Returns whether a member of this name was removed."""
     return state.get(DEAD_MEMBERS + name.encode()) is not None
+
+
+def is_released(state: StateView, name: str) -> bool:
+    """Returns whether a vote lets sign-offs be replaced without this removed member."""
+    return state.get(RELEASED + name.encode()) is not None
+
+
+def check_releasable(state: StateView, name: MemberName) -> None:
+    """Raises MEMBER_NOT_FOUND or NO_CHANGE unless a removed member is yet to be released."""
+    if not is_removed(state, name):
+        raise LedgerError(Code.MEMBER_NOT_FOUND, f"{name}, among the removed members")
+    if is_released(state, name):
+        raise LedgerError(Code.NO_CHANGE, f"a vote has released the sign-offs of {name} already")
 
 
 def is_dead_node(state: StateView, node_id: NodeId) -> bool:

@@ -18,6 +18,7 @@ from twinledger.consortium.identities import (
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.storing import is_removed
 from twinledger.ledger import names
+from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import VOTERS, Role
 from twinledger.ledger.state import SortedState
@@ -32,22 +33,26 @@ from twinledger.twins.access_rules import (
     SignOff,
     Subject,
     in_force,
+    read_sign_off,
     subjects_of,
 )
 from twinledger.twins.custody import find_custody
 from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.policy import without_released
 from twinledger.twins.operations.private_series import manages
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.private import contracts
 from twinledger.twins.private.bindings import find_private_series
 from twinledger.twins.private.defaults import find_default
+from twinledger.twins.private.legs import losses
 from twinledger.twins.records import SeriesSpan, TwinRecord
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.rules.definitions import RuleKind
 from twinledger.twins.rules.old_data import SINCE_PROTOCOL
+from twinledger.twins.rules.protection import Objection, Protection
 from twinledger.twins.state_keys import series_key, series_leaf_key
 from twinledger.twins.visibility import Visibility
 from twinledger.v1.operation_pb2 import Operation
@@ -171,7 +176,9 @@ def _demands(
             yield from _WITHOUT_POLICY[kind](visibility, visibility.load(twin_id), operation)
         else:
             twin = visibility.load(twin_id)
-            yield from _twin_demands(visibility.access(twin), asker, kind, message)
+            yield from _policy_demands(visibility, twin, kind, message)
+            objections = _objections(state, twin, asker, operation)
+            yield from _consents(state, [each.contract.version for each in objections])
             yield from _series_demands(visibility, twin, kind, message)
             yield from _consents(state, _mended(state, twin, operation.correct_samples))
             if operation.close_alarm.name in NOTICES:
@@ -180,6 +187,42 @@ def _demands(
                 transferred.add(twin_id)
                 ended = bindings(state, twin, moves_of(twin_id, operations)).ended
                 yield from _consents(state, ended)
+
+
+def _policy_demands(
+    visibility: Visibility[SortedState], twin: TwinRecord, kind: str, message: Any
+) -> Iterator[SignOff]:
+    """Yields the demands of a twin's policy. A change of a sign-off needs no released member."""
+    access = visibility.access(twin)
+    is_repair = kind in ("put_sign_off", "delete_sign_off") and any(
+        each.path == getattr(message, "sign_off", message).path and in_force(each, access.time_us)
+        for each in access.policy.sign_offs
+    )
+    for each in _twin_demands(access, visibility.reader, kind, message):
+        yield without_released(visibility.state, each) if is_repair else each
+
+
+def _objections(
+    state: SortedState, twin: TwinRecord, asker: IdentityRecord, operation: Operation
+) -> Iterator[Objection]:
+    """Yields what the rules that protect a twin have against an operation."""
+    protection = Protection(state, twin)
+    if not protection.contracts:
+        return
+    for change in operation.update_twin.changes:
+        yield from protection.to_change(path_of(change), asker.identity, deletes=change.delete)
+    for batch in operation.record.batches:
+        raw = state.get(series_key(twin.twin_id, batch.series))
+        if raw and batch.times_us and batch.times_us[0] <= SeriesSpan.decode(raw).latest_us:
+            yield from protection.to_backfill(series_leaf_key(batch.series), [asker])
+    for series in filter(None, [operation.correct_samples.series, *operation.erase_series.series]):
+        yield from protection.to_rewrite(series_leaf_key(series), "")
+    yield from protection.to_close(operation.close_alarm.name)
+    if operation.HasField("migrate_twin"):
+        yield from protection.to_migrate()
+    if operation.HasField("put_sign_off"):
+        sign_off = read_sign_off(operation.put_sign_off.sign_off, WIDEST_LIMITS)
+        yield from protection.to_sign_off(sign_off)
 
 
 def _custody_demands(
@@ -321,12 +364,9 @@ def _agreeing(
     series, readers = find_private_series(state, twin.twin_id, name), tuple(message.readers)
     if hasattr(message, "former_owner"):
         owner, every = message.former_owner or twin.owner, series.bindings if series else ()
-        lists = [each.present_readers for each in every if each.owner == owner]
-        return [
-            party
-            for party in parties
-            if any(contracts.loses_reader(party, it, {*it} - {*readers}) for it in lists)
-        ]
+        lost = frozenset(readers)
+        lists = [it for each in every if each.owner == owner for it in losses(each, lost)]
+        return [each for each in parties if any(contracts.loses_reader(each, *it) for it in lists)]
     default, wanted = find_default(state, twin.owner, twin.model), (readers, message.keep_days)
     is_default = default is not None and (default.readers, default.keep_days) == wanted
     known = None if message.reopens else series

@@ -70,6 +70,8 @@ class Positions:
         """The offset and the words of each thing that only the second edition has."""
         self.parties: dict[str, object] = {}
         """The marked part for each party."""
+        self.protected: dict[str, object] = {}
+        """The marked part for each word after ``protects``."""
         self.edition: int | None = None
         """The edition that the text states."""
 

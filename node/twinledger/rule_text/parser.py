@@ -21,7 +21,7 @@ from twinledger.rule_text.literals import duration_us
 from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.definitions import DURATION_US_MAX, PARTIES_MAX, SILENT_MAX
+from twinledger.twins.rules.definitions import DURATION_US_MAX, PARTIES_MAX, PROTECTABLE, SILENT_MAX
 from twinledger.twins.rules.expressions import BEFORE, RELATED
 from twinledger.twins.rules.printing import SECTIONS
 from twinledger.twins.rules.well_formed import read_definition
@@ -111,6 +111,8 @@ def _without_own_reads(definition: RuleDefinition) -> RuleDefinition:
     copy = RuleDefinition()
     copy.CopyFrom(definition)
     copy.require.CopyFrom(definition.derive.value)
+    if copy.second.writes_without_grant:  # a require has nothing to write
+        copy.second.writes_without_grant = False
     return copy
 
 
@@ -134,12 +136,28 @@ def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) 
             _add_parties(rest, positions)
             definition.second.parties[:] = sorted(positions.parties)
             positions.novelties.append((keyword.start_pos, "ends only with"))
+        elif each.data == "protects":
+            _add_protected(definition, rest, positions)
+            positions.novelties.append((keyword.start_pos, "protects"))
+        elif each.data == "writes":
+            definition.second.writes_without_grant = True
+            positions.novelties.append((keyword.start_pos, "writes without a grant"))
         elif positions.edition is not None:
             raise TextError(keyword.start_pos, "the edition is named twice; remove one")
         elif rest[0] in ("1", "2"):
             positions.edition = int(rest[0])
         else:
             raise TextError(rest[0].start_pos, "there is no such edition; write 1 or 2")
+
+
+def _add_protected(definition: RuleDefinition, tokens: list[Branch], positions: Positions) -> None:
+    for token in tokens:
+        if token not in PROTECTABLE:
+            fault = f"a rule protects {', '.join(PROTECTABLE[:-1])} or {PROTECTABLE[-1]}"
+            raise TextError(token.start_pos, f"{fault}; write some of these, with commas")
+        positions.protected[str(token)] = token
+        positions.mark(token, token.start_pos)
+    definition.second.protects[:] = sorted(positions.protected)
 
 
 def _add_parties(tokens: list[Branch], positions: Positions) -> None:

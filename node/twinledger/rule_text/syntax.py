@@ -36,12 +36,14 @@ _TERMINALS: Final = {
     "LPAR": '"("',
     "NAME": "a name",
     "ON_EACH": '"on each"',
+    "PROTECTS": '"protects"',
     "QUOTED_NAME": "a name",
     "RBRACE": '"}"',
     "RPAR": '")"',
     "RSQB": '"]"',
     "RULE_NAME": "a name",
     "STRING": "a text in quotes",
+    "WRITES": '"writes without a grant"',
     "_AND_WORD": '"and subtypes"',
     "_AT": '"at most once in"',
     "_RELATED": '"related by"',
@@ -54,14 +56,15 @@ _UNIT_WORDS: Final = frozenset({"day", "hour", "minute", "min", "second", "sec"}
 _CURLED_QUOTES: Final = frozenset("\u2018\u2019\u201c\u201d\u201e")
 _AFTER_SCOPE: Final = "write it after the model or twin, and before require, derive or when"
 _AFTER_CONDITION: Final = 'write one duration right after the condition, before "at most once in"'
+_TERMS: Final = ("follows", "ends", "protects", "writes", "edition")
 _CLAUSES: Final = (
     (("at",), "_RAISE", 'write the dead time before "then"'),
     (("and", ","), "_RAISE", "write one action after the other, with nothing between them"),
     (("else",), "_RAISE", "write a second rule with the opposite condition"),
     (("rule", "require", "derive", "when"), "$END", "give each rule a file of its own"),
-    (("follows", "ends", "edition"), "_FOR", _AFTER_SCOPE),
-    (("follows", "ends", "edition"), "_THEN", _AFTER_SCOPE),
-    (("follows", "ends", "edition"), "$END", _AFTER_SCOPE),
+    (_TERMS, "_FOR", _AFTER_SCOPE),
+    (_TERMS, "_THEN", _AFTER_SCOPE),
+    (_TERMS, "$END", _AFTER_SCOPE),
     (("for",), "_THEN", _AFTER_CONDITION),
     (("for",), "_RAISE", _AFTER_CONDITION),
     (("for",), "$END", "only a when can wait for a duration; write a when"),

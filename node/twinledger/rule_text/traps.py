@@ -14,10 +14,11 @@ from twinledger.rule_text.expressions import Positions, nodes_of, reads_of
 from twinledger.rule_text.inference import Report
 from twinledger.rule_text.model_types import TwinModel, own_path, previous_advice, relationship_of
 from twinledger.twins.rules.deciding import Budget, holds
-from twinledger.twins.rules.definitions import overlap
+from twinledger.twins.rules.definitions import READINGS, RESULTS, SETTINGS, Definition, overlap
 from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING
 from twinledger.twins.rules.expressions import BEFORE, read_expression
 from twinledger.twins.rules.printing import print_path, print_read, print_relationship
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition
 
 _SERIES: Final = "telemetry/"
@@ -56,6 +57,19 @@ class Traps:
             self._of_before(properties)
         if self._is_second:
             self._of_several_series(series)
+        if self._positions.protected:
+            with suppress(LedgerError):  # the check reports that
+                self._of_protection(read_definition(self._definition))
+
+    def _of_protection(self, rule: Definition) -> None:
+        protected = self._positions.protected
+        for word, part in protected.items():
+            if not rule.protectable(word):
+                self._report.warn(part, f"this rule has no {word} to protect; leave the word out")
+        settings = {*rule.protectable(SETTINGS)} - {*rule.protectable(RESULTS)}
+        if READINGS in protected and SETTINGS not in protected and settings:
+            fault = f"one side can still change {print_path(min(settings))}, which the rule reads"
+            self._report.warn(protected[READINGS], f'{fault}; add "{SETTINGS}" to prevent that')
 
     def _of_require(self) -> None:
         nodes, report, second = self._nodes, self._report, self._definition.second

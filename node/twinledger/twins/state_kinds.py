@@ -41,6 +41,7 @@ from twinledger.consortium.storing import (
     DEAD_MEMBERS,
     DEAD_NODES,
     ENDORSEMENTS,
+    RELEASED,
     decode_dead_member,
     decode_endorsement,
 )
@@ -71,7 +72,7 @@ from twinledger.twins.records import (
     TwinRecord,
     leaf_origin,
 )
-from twinledger.twins.rules import binding, progress
+from twinledger.twins.rules import binding, progress, protection
 from twinledger.twins.rules import records as rules
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, series_of_hour_record
 from twinledger.twins.series.recounts import RECOUNTS, Recount
@@ -380,6 +381,7 @@ TABLE = KindTable(
     _state_leaf(DEAD_NODES, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_KEYS, Readers.NOBODY_ELSE),
     _state_leaf(DEAD_MEMBERS, Readers.EVERYONE, decode_dead_member),
+    _state_leaf(RELEASED, Readers.EVERYONE),
     _state_leaf(MODELS, Readers.EVERYONE, ModelRecord.decode),
     StateLeafKind(prefix=COMPILED_MODELS, readers=Readers.EVERYONE, decode=decode_compiled),
     StateLeafKind(
@@ -408,7 +410,12 @@ TABLE = KindTable(
         part=contents.part_of_version,
     ),
     _state_leaf(rules.RULES, Readers.EVERYONE, rules.RuleHead.decode),
-    _state_leaf(rules.VERSIONS, Readers.EVERYONE, rules.VersionRecord.decode),
+    StateLeafKind(
+        prefix=rules.VERSIONS,
+        readers=Readers.EVERYONE,
+        decode=lambda _, raw: rules.VersionRecord.decode(raw),
+        count=protection.count_version,
+    ),
     _state_leaf(rules.ACCEPTANCES, Readers.EVERYONE, rules.Acceptance.decode),
     StateLeafKind(
         prefix=rules.BINDINGS,

@@ -1059,6 +1059,7 @@ class TransferTwin(google.protobuf.message.Message):
     NEW_OWNER_FIELD_NUMBER: builtins.int
     RULES_FIELD_NUMBER: builtins.int
     KEEPS_CUSTODY_FIELD_NUMBER: builtins.int
+    GRANTS_WRITES_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin to transfer."""
     expected_version: builtins.int
@@ -1071,6 +1072,8 @@ class TransferTwin(google.protobuf.message.Message):
     """Protocol 3. The seller, who must be the custodian, stays it. Otherwise a thing that the seller has
     goes to the buyer.
     """
+    grants_writes: builtins.bool
+    """Protocol 3. Must be true exactly if one of the rules writes without a grant."""
     @property
     def rules(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """Protocol 2. The versions of exactly the rules that follow the twin, ascending: acme/warranty@1.
@@ -1086,9 +1089,10 @@ class TransferTwin(google.protobuf.message.Message):
         new_owner: builtins.str = ...,
         rules: collections.abc.Iterable[builtins.str] | None = ...,
         keeps_custody: builtins.bool = ...,
+        grants_writes: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "keeps_custody", b"keeps_custody", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "grants_writes", b"grants_writes", "keeps_custody", b"keeps_custody", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload

@@ -153,7 +153,36 @@ def second_edition_of(m: Any, tree: Map) -> Map:
         need(duration and not silent and not m.when.dead_time_us)
         need(all(action["kind"] == "raise_event" for action in tree["actions"]))
         terms["in_total"] = True
-    return terms | {"duration_us": duration, "silent": silent}
+    terms |= {"duration_us": duration, "silent": silent}
+    return terms | contract_of(m.second, tree | {"second": terms})
+
+
+def covered_by(tree: Map) -> dict[str, set[str]]:
+    """What each word after `protects` covers."""
+    paths = set(tree["second"]["silent"]).union(*map(paths_of, expressions_of(tree)))
+    own = {each.removeprefix("before/") for each in paths if not each.startswith("related/")}
+    readings = {each for each in own if each.startswith("telemetry/")}
+    sets = [it for it in tree["actions"] if it["kind"] == "set" and not it["relationship"]]
+    return {
+        "alarms": {it["name"] for it in tree["actions"] if it["kind"] == "raise_event"},
+        "readings": readings,
+        "results": {tree["path"], *(path for it in sets for path, _ in it["assignments"])} - {""},
+        "settings": own - readings,
+    }
+
+
+def contract_of(second: Any, tree: Map) -> Map:
+    """Returns the entries of `second` that make a version a contract, if they are well-formed."""
+    words, covered = [*second.protects], covered_by(tree)
+    need(words == sorted(covered.keys() & words) and (second.parties or not words))
+    for path in set[str]().union(*map(paths_of, expressions_of(tree))):
+        if path.startswith("related/"):
+            need(("readings" if path.split("/")[2] == "telemetry" else "settings") not in words)
+    is_far = any(it["kind"] == "set" and it["relationship"] for it in tree["actions"])
+    need(not (is_far and "results" in words))
+    need(covered["results"] or not second.writes_without_grant)
+    entries = {"protects": words, "writes_without_grant": second.writes_without_grant}
+    return {name: it for name, it in entries.items() if it}
 
 
 def name_of(version: str) -> str:

@@ -704,6 +704,7 @@ def is_proposal(m: Any) -> bool:
     return (
         (m.HasField("admit_member") and 1 <= len(m.admit_member.join_file) <= 16384)
         or (m.HasField("remove_member") and matches(NAME, m.remove_member.member))
+        or (m.HasField("release_sign_offs") and matches(NAME, m.release_sign_offs.member))
         or (m.HasField("change_protocol") and m.change_protocol.activation_height < 2**63)
     )
 
@@ -2246,6 +2247,7 @@ class Transaction:
         """Counts the votes, writes the proposal, and returns its status."""
         consortium, votes = load_consortium(self.state), [*proposal["votes"].values()]
         kind = proposal["change"]["kind"].replace("grant_namespaces", "change_rules")
+        kind = kind.replace("release_sign_offs", "remove_member")
         percent = consortium["rules"][f"{kind}_percent"]
         n = len(consortium["members"])
         if votes.count(True) * 100 > percent * n:

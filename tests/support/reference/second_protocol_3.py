@@ -8,6 +8,7 @@ from typing import Any, Final
 from tests.support.reference import second_protocol_2
 from tests.support.reference.second_allowances import Allowances, Counting
 from tests.support.reference.second_approvals import asking_work
+from tests.support.reference.second_contracts import Contracts
 from tests.support.reference.second_corrections import CORRECT
 from tests.support.reference.second_implementation import (
     ADMINISTER,
@@ -425,7 +426,7 @@ class Readers(Records):
         return ["PRIVATE_MODELS_CHANGED", member, 0]
 
 
-class Version3(Readers):
+class Version3(Contracts, Readers):
     """Executes a transaction under version 3."""
 
     work_of = staticmethod(operation_work)
@@ -455,6 +456,8 @@ class Version3(Readers):
         need((get(self.state, f"former-fleet/{collection['owner']}") or 0) <= m.as_of < self.height)
         for each in keys:
             self.need_writer(m, each)
+        if m.corrects and self.has_contracts():
+            self.need_consent_to_correct(keys)
         new = {"digest": bytes(32), "first_height": self.height, "seals": [], "segments": 0}
         day, authors = get(self.state, key) or new, [each.identity for each in self.authors]
         details = [authors, self.height, self.index, self.time_us, self.id, m.file, m.corrects]

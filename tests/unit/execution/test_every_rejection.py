@@ -425,6 +425,10 @@ def answering_no_seal(chain: Chain) -> list[Operation]:
     return [answer_seal(collection, 0, number=1, root=bytes(48), confirms=True)]
 
 
+def accepting_without_granting(chain: Chain) -> bytes:
+    return upgraded(chain, 3).sign(*adopted(definition("writes without a grant derive x = 1")))
+
+
 def erasing_again(chain: Chain) -> list[Operation]:
     chain.submit(erasure := erase_series("pump", ["flow"]))
     return [erasure]
@@ -449,6 +453,7 @@ LATER_PROTOCOLS: dict[Code, Callable[[Chain], bytes]] = {
     Code.RULE_NOT_FOLLOWING: under_terms("follows the twin", end_rule("utility/rule", "pump")),
     Code.RULES_NOT_AGREED: under_terms("follows the twin", transfer("pump", "maker"), MAKER),
     Code.PARTY_MISSING: under_terms("ends only with maker", disable_rule("utility/rule")),
+    Code.WRITES_NOT_GRANTED: accepting_without_granting,
     Code.SERIES_IS_PRIVATE: once_bound(lambda _: [record("pump", batch("flow", [0], [5.0]))]),
     Code.SERIES_NOT_BOUND: once_bound(lambda _: [erase_series("pump", ["other"])]),
     Code.SERIES_ERASED: once_bound(erasing_again),

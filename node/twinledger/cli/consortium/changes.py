@@ -42,6 +42,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.operations.governance import read_grant
@@ -121,6 +122,16 @@ def admit(join_file: Path) -> Change:
 def remove(member: str) -> Change:
     """Removes a member with its node and its identities."""
     return RemoveMember(MemberName(member))
+
+
+@_change("release-sign-offs maker")
+@click.argument("member")
+def release_sign_offs(member: str) -> Change:
+    """Lets sign-offs be replaced or deleted without a member that was removed.
+
+    Their remaining parties must still agree to each change. It needs protocol 3.
+    """
+    return ReleaseSignOffs(names.member(member))
 
 
 @_change("rules remove_member_percent=66")

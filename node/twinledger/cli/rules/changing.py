@@ -132,6 +132,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
     command = next_command(Step.ACCEPT_RULE, rule=version)
     if offered_to != () and not (await ledger.rules.rights(version, definition)).twins:
         command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
+    command += " --grant-writes" * definition.second.writes_without_grant
     if not definition.twin_id:
         if offered_to == ():
             return f"It binds your company's twins once an admin accepts this version: {command}"
@@ -144,10 +145,15 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 
 @exampled_command(example="twinledger rule accept maker/service@1 --devnet D")
 @click.argument("name", metavar="NAME[@VERSION]")
+@click.option(
+    "--grant-writes",
+    is_flag=True,
+    help="Agree that a rule which `writes without a grant` does so. No revocation stops it.",
+)
 @dry_run_option
 @rules_consent_option
 @writing_options
-def accept(name: str, dry_run: bool, connection: Connection) -> None:
+def accept(name: str, grant_writes: bool, dry_run: bool, connection: Connection) -> None:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
@@ -175,7 +181,8 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
         if _member(connection) in record.accepted_by:
             warn(await ledger.rules.pitfalls(record.id))
             return record, None, warnings
-        operation = operations.accept_rule(record.name, record.version)
+        grants = record.writes_without_grant and (grant_writes or dry_run)
+        operation = operations.accept_rule(record.name, record.version, grant_writes=grants)
         return record, await _submit(ledger, operation, dry_run), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
@@ -185,6 +192,8 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
         print_json({**facts, "warnings": [], **warnings_json(warnings)})
         return
     _print_binding(record.id, record.definition, connection, dry_run)
+    if dry_run and record.writes_without_grant and not grant_writes:
+        click.echo("It writes without a grant, so accepting it needs --grant-writes.")
     if receipt is None:
         click.echo(_UNCHANGED)
     print_warnings(warnings)

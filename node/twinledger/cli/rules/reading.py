@@ -33,7 +33,7 @@ from twinledger.client.internal.reading import RuleVersion
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import printable
-from twinledger.twins.rules.printing import offer_text
+from twinledger.twins.rules.printing import offer_text, print_protected
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -83,7 +83,9 @@ def _row(rule: RuleVersion) -> tuple[object, ...]:
 
 def _terms(rule: RuleVersion) -> str | None:
     parties = [f"ends only with {', '.join(rule.parties)}"] * bool(rule.parties)
-    return "; ".join(["follows the twin"] * rule.follows + parties) or None
+    protects = [f"protects {print_protected(rule.protects)}"] * bool(rule.protects)
+    writes = ["writes without a grant"] * rule.writes_without_grant
+    return "; ".join(["follows the twin"] * rule.follows + parties + protects + writes) or None
 
 
 def _print_of_twin(twin_id: str, rules: Sequence[TwinRule]) -> None:

@@ -32,9 +32,13 @@ def add_rule(
 
 
 @checked
-def accept_rule(rule: str, version: int) -> Operation:
-    """Binds the twins of the signer's member by a version of a rule, such as ``acme/service``."""
-    return Operation(accept_rule=rule_pb2.AcceptRule(rule=rule, version=version))
+def accept_rule(rule: str, version: int, *, grant_writes: bool = False) -> Operation:
+    """Binds the twins of the signer's member by a version of a rule, such as ``acme/service``.
+
+    A version that `writes without a grant` needs `grant_writes`.
+    """
+    acceptance = rule_pb2.AcceptRule(rule=rule, version=version, grants_writes=grant_writes)
+    return Operation(accept_rule=acceptance)
 
 
 @checked
@@ -180,11 +184,14 @@ def transfer_twin(
     *,
     expected_version: int | None = None,
     rules: Sequence[str] = (),
+    grant_writes: bool = False,
+    keep_custody: bool = False,
 ) -> Operation:
     """Transfers a twin to another member. An admin or operator of that member must sign too.
 
     `rules` are the versions of the rules that follow the twin. With any, it takes an admin or a
-    delegate of the new owner.
+    delegate of the new owner. If one of them `writes without a grant`, it needs `grant_writes`.
+    With `keep_custody` the thing stays with the seller, which needs protocol 3.
     """
     return Operation(
         transfer_twin=operation_pb2.TransferTwin(
@@ -192,6 +199,8 @@ def transfer_twin(
             new_owner=new_owner,
             expected_version=expected_version,
             rules=sorted(rules),
+            grants_writes=grant_writes,
+            keeps_custody=keep_custody,
         )
     )
 
@@ -218,9 +227,10 @@ def ask_approval(
 
 
 @checked
-def approve(number: Count, approval_hash: bytes) -> Operation:
-    """Approves an approval; `approval_hash` is that of what the signer has read."""
-    return Operation(approve=operation_pb2.Approve(approval=number, hash=approval_hash))
+def approve(number: Count, approval_hash: bytes, reservation: str = "") -> Operation:
+    """Approves what the signer has read, by its hash. A `reservation` needs protocol 3."""
+    message = operation_pb2.Approve(approval=number, hash=approval_hash, reservation=reservation)
+    return Operation(approve=message)
 
 
 @checked

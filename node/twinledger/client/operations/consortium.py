@@ -11,6 +11,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
@@ -96,6 +97,10 @@ def propose(ground: bytes, change: ProposedChange, *, reason: str = "") -> Opera
         case GrantNamespaces(namespaces, member):
             grant = request(governance_pb2.GrantNamespaces, namespaces=namespaces, member=member)
             message.grant_namespaces.CopyFrom(grant)
+        case ReleaseSignOffs(member):
+            message.release_sign_offs.CopyFrom(
+                request(governance_pb2.ReleaseSignOffs, member=member)
+            )
     return Operation(propose=message)
 
 

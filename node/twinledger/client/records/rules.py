@@ -64,6 +64,16 @@ class RuleVersion:
         return tuple(self.definition.second.parties)
 
     @property
+    def protects(self) -> tuple[str, ...]:
+        """What only its parties may change: some of alarms, readings, results and settings."""
+        return tuple(self.definition.second.protects)
+
+    @property
+    def writes_without_grant(self) -> bool:
+        """Whether it sets its properties on the twins that it binds, whatever their policy says."""
+        return self.definition.second.writes_without_grant
+
+    @property
     def has_terms(self) -> bool:
         """Whether it follows or has parties. It then also stays with a twin that is migrated."""
         return self.follows or bool(self.parties)
@@ -72,6 +82,7 @@ class RuleVersion:
         """Returns its JSON form, which includes the id, the kind, the text and the terms."""
         terms: dict[str, Any]
         terms = {"edition": self.edition, "follows": self.follows, "parties": self.parties}
+        terms |= {"protects": self.protects, "writes_without_grant": self.writes_without_grant}
         return record_to_json(self, id=self.id, kind=self.kind, text=self.text, **terms)
 
 

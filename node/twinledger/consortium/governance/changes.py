@@ -46,5 +46,14 @@ class GrantNamespaces:
     member: str
 
 
-Change: TypeAlias = AdmitMember | RemoveMember | ChangeRules | ChangeProtocol | GrantNamespaces
+@frozen
+class ReleaseSignOffs:
+    """Lets the remaining parties of each sign-off replace or delete it without a removed member."""
+
+    member: MemberName
+
+
+Change: TypeAlias = (
+    AdmitMember | RemoveMember | ChangeRules | ChangeProtocol | GrantNamespaces | ReleaseSignOffs
+)
 """Any change that needs a proposal."""

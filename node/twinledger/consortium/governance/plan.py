@@ -19,6 +19,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.governance.protocol import Protocol
@@ -150,6 +151,11 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
     if isinstance(change, ChangeProtocol):
         protocol.changed(change, height)
         after = before
+    elif isinstance(change, ReleaseSignOffs):
+        if before.member(change.member) is not None:
+            detail = f"{change.member} is still a member, and can sign for itself"
+            raise LedgerError(Code.BAD_PROPOSAL, detail)
+        after = before
     elif protocol.at(height) >= allowances.PROTOCOL and allowances.settings_in(change):
         allowances.check_settings(allowances.settings_in(change), before)
         after = before
@@ -196,6 +202,8 @@ def basis_of(consortium: Consortium, protocol: Protocol, change: Change) -> byte
             replaced = {name: settings.get(name) for name, _ in (*rules, *limits)}
         case ChangeProtocol():
             replaced = protocol.encode()
+        case ReleaseSignOffs():
+            replaced = None
         case GrantNamespaces(namespaces, _):
             named = tuple([f"{each}:" for each in namespaces])
             replaced = {
@@ -219,7 +227,7 @@ def percent_of(rules: Rules, change: Change) -> int:
     match change:
         case AdmitMember():
             return rules.admit_member_percent
-        case RemoveMember():
+        case RemoveMember() | ReleaseSignOffs():
             return rules.remove_member_percent
         case ChangeRules() | GrantNamespaces():
             return rules.change_rules_percent
@@ -244,6 +252,8 @@ def change_value(change: Change) -> dict[str, CanonicalValue]:
             }
         case GrantNamespaces(namespaces, member):
             return {"kind": "grant_namespaces", "namespaces": list(namespaces), "member": member}
+        case ReleaseSignOffs(member):
+            return {"kind": "release_sign_offs", "member": member}
 
 
 def _after(

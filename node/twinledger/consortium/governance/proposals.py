@@ -11,6 +11,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.governance.protocol import Protocol
@@ -181,6 +182,8 @@ def _read_change(value: dict[str, CanonicalValue]) -> Change:
             return ChangeProtocol(version, height)
         case {"kind": "grant_namespaces", "namespaces": list(namespaces), "member": str(member)}:
             return GrantNamespaces(tuple(map(str, namespaces)), member)
+        case {"kind": "release_sign_offs", "member": str(member)}:
+            return ReleaseSignOffs(MemberName(member))
         case _:
             raise _damaged()
 

@@ -20,6 +20,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import Plan, basis_of, ground_of, percent_of, plan
@@ -43,9 +44,15 @@ from twinledger.consortium.operations.kind import (
 )
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.rules import passes
-from twinledger.consortium.storing import bury_member, check_new_member, store
+from twinledger.consortium.storing import (
+    RELEASED,
+    bury_member,
+    check_new_member,
+    check_releasable,
+    store,
+)
 from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.canonical import INT_MAX, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import Limits
@@ -105,7 +112,7 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
         reason=operation.reason,
         basis=basis_of(consortium, protocol, operation.change) if has_basis else b"",
     )
-    _check_newcomer(state, _plan(state, proposal, context))
+    _check_former(state, _plan(state, proposal, context))
     decided = _decide(state, proposal, consortium, context)
     kind = EventKind.PROPOSED if decided is Status.OPEN else _EVENTS[decided]
     return Event(kind, str(proposal.number), 0)
@@ -214,14 +221,16 @@ def _close(state: StateDraft, proposal: Proposal, status: Status, context: Conte
     return status
 
 
-def _check_newcomer(state: StateDraft, planned: Plan) -> None:
-    """Checks against the state that no name, id or key of a new member was retired before."""
+def _check_former(state: StateDraft, planned: Plan) -> None:
+    """Checks a plan against the former members, nodes and keys, which only the state has."""
+    if isinstance(planned.change, ReleaseSignOffs):
+        check_releasable(state, planned.change.member)
     if planned.newcomer is not None:
         check_new_member(state, planned.newcomer)
 
 
 def _take_effect(state: StateDraft, planned: Plan, context: Context) -> None:
-    _check_newcomer(state, planned)
+    _check_former(state, planned)
     before, after = planned.before, planned.after
     if newcomer := planned.newcomer:
         for admin in newcomer.admins:
@@ -234,6 +243,8 @@ def _take_effect(state: StateDraft, planned: Plan, context: Context) -> None:
     if isinstance(planned.change, ChangeProtocol):
         changed = load_protocol(state).changed(planned.change, context.height)
         state.put(PROTOCOL_KEY, changed.encode())
+    if isinstance(planned.change, ReleaseSignOffs):
+        state.put(RELEASED + planned.change.member.encode(), encode(context.height))
     if settings := allowances.settings_in(planned.change):
         allowances.store_settings(state, settings, before)
     if after != before:
@@ -288,7 +299,12 @@ _CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
     "change_rules": _read_rules,
     "change_protocol": _read_protocol,
     "grant_namespaces": read_grant,
+    "release_sign_offs": lambda message: ReleaseSignOffs(_read_remove(message).member),
 }
+
+
+def _propose_protocol(message: governance_pb2.Propose) -> int:
+    return 3 if message.HasField("release_sign_offs") else 2 if message.reason else 1
 
 
 def _signed_int(number: int) -> int:
@@ -309,7 +325,7 @@ KINDS: Final = (
         apply=propose,
         work=4_700,
         may_end_keys=True,  # a proposal that passes at once may remove a member
-        protocol=lambda message: 2 if message.reason else 1,
+        protocol=_propose_protocol,
     ),
     OperationKind(
         message=governance_pb2.Vote,

@@ -92,7 +92,15 @@ RULES: dict[Code, Entry] = {
     Code.PARTY_MISSING: Entry(
         "This needs the consent of the parties of a rule",
         "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin"
-        " or a delegate of each of them sign it too. The twin's owner can always retire the twin.",
+        " or a delegate of each of them sign it too, as they must for a private value or sample."
+        " The twin's owner can always retire the twin.",
+        STATE,
+    ),
+    Code.WRITES_NOT_GRANTED: Entry(
+        "The rule writes without a grant, and the twin's owner has not agreed to that",
+        "Read the rule first: no revocation stops those writes. Then accept it with --grant-writes,"
+        " or with grant_writes in the SDK and in REST. A transfer that it follows needs the field"
+        " grants_writes, which the command line and the SDK set by themselves.",
         STATE,
     ),
 }

@@ -144,7 +144,8 @@ TWINS: dict[Code, Entry] = {
         "This change needs the signatures of several parties, and too few have signed",
         "Let as many of them as the message says sign the same transaction: with --also-sign KEY "
         "on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their "
-        "approval instead (docs/approvals.md).",
+        "approval instead (docs/approvals.md). If one of them was removed from the consortium, a"
+        " vote can let the others change the sign-off (docs/operations/governance.md).",
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(

@@ -23,6 +23,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.rules import records
 from twinledger.twins.rules.binding import binding_rules, is_in_force
 from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind, rule_name
+from twinledger.twins.rules.protection import contract_in
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100
@@ -52,6 +53,8 @@ class RuleVersion:
         follows: Whether it goes on binding a twin that gets a new owner.
         parties: The members that must agree to its end.
         has_followed: Whether it binds a twin that you may see because it came with that twin.
+        protects: What only its parties may change: some of alarms, readings, results and settings.
+        writes_without_grant: Whether it sets its properties whatever a bound twin's policy says.
     """
 
     id: str
@@ -72,6 +75,8 @@ class RuleVersion:
     follows: bool = False
     parties: tuple[str, ...] = ()
     has_followed: bool = False
+    protects: tuple[str, ...] = ()
+    writes_without_grant: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,7 +222,10 @@ def _version(view: View, row: Row[Any], acceptances: Sequence[Row[Any]]) -> Rule
         members = tuple(each.member for each in acceptances if each.version == row.version)
         state = "active" if members or row.has_followed else "added"
     sort, _, subject = row.scope.partition("/")
+    contract = contract_in(name, view.state.get(records.version_key(name)) or b"")
     return RuleVersion(
+        protects=contract.protects if contract else (),
+        writes_without_grant=bool(contract and contract.granted),
         id=name,
         version=row.version,
         kind=row.kind,

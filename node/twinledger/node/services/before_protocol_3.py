@@ -16,6 +16,9 @@ from itertools import chain
 from typing import Any, Final, cast
 
 from twinledger.consortium.governance.allowances import ALLOWANCE_USED, ALLOWANCES_KEY
+from twinledger.consortium.governance.changes import ReleaseSignOffs
+from twinledger.consortium.governance.proposals import PROPOSALS, Proposal
+from twinledger.consortium.storing import RELEASED
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
@@ -40,6 +43,7 @@ from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.twins.private import bindings
 from twinledger.twins.private.keys import key_range, split_key
 from twinledger.twins.rules import progress
+from twinledger.twins.rules.protection import contract_in
 from twinledger.twins.rules.records import VERSIONS, VersionRecord
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.totals import TOTALS
@@ -58,6 +62,7 @@ _FIRST_RECORDS: Final = (b"private", CUSTODY_TALLY, ALLOWANCES_KEY)
 _NEW_STATE: Final = (
     *_FIRST_RECORDS,
     ALLOWANCE_USED,
+    RELEASED,
     b"twin-number/",
     b"collection",
     b"former-",
@@ -69,6 +74,7 @@ _NEW_EVENTS: Final = frozenset(
 )
 _ADVICE: Final = "upgrade this client if it is in Python, and else use REST"
 _KNOWN_CODES: Final = {
+    Code.WRITES_NOT_GRANTED: (Code.RULES_NOT_AGREED, f"to agree to this, {_ADVICE}"),
     Code.ALLOWANCE_USED: (Code.RATE_LIMITED, "its daily allowance is used"),
     Code.SERIES_IS_PRIVATE: (
         Code.PROPERTY_IS_PRIVATE,
@@ -90,8 +96,8 @@ def known_error(error: LedgerError, protocol: int) -> LedgerError:
 
 def use_known_code(receipt: block_pb2.Receipt, protocol: int) -> None:
     """Does the same to a rejection, whose code no hash covers."""
-    if protocol < VERSION and receipt.code == Code.SERIES_IS_PRIVATE:
-        error = known_error(LedgerError(Code.SERIES_IS_PRIVATE, receipt.detail), protocol)
+    if protocol < VERSION and receipt.code in _KNOWN_CODES:
+        error = known_error(LedgerError(Code(receipt.code), receipt.detail), protocol)
         receipt.code, receipt.detail = error.code, error.detail
 
 
@@ -274,12 +280,12 @@ def check_snapshot(state: SortedState) -> None:
     """Does the same for a mirror that starts from the state, and so sees no rule being added."""
     check_mirror(state)
     _check_keys(key for key, _ in state.scan(progress.SKIPPED))
-    for key, raw in chain(state.scan(VERSIONS), state.scan(progress.WATCHES)):
+    for key, raw in chain(*map(state.scan, (VERSIONS, progress.WATCHES, PROPOSALS))):
         check_rule_record(key, raw)
 
 
 def check_rule_record(key: bytes, raw: bytes | None) -> None:
-    """Refuses a rule's memory with a debt, and `in total`, which would be read as a duration."""
+    """Refuses a rule's memory with a debt, and a rule or a proposal that would be misread."""
     if raw and key.startswith(progress.WATCHES) and progress.has_debt(raw):
         raise refusal("a rule has left out an action for old samples", VERSION)
     if raw and key.startswith(VERSIONS) and b"in_total" in raw:  # decoding them all is slow
@@ -287,6 +293,12 @@ def check_rule_record(key: bytes, raw: bytes | None) -> None:
         if second is not None and second.in_total:
             name = key.removeprefix(VERSIONS).decode()
             raise refusal(f'the rule {name} says "in total"', VERSION)
+    if raw and key.startswith(VERSIONS) and contract_in("", raw):
+        name = key.removeprefix(VERSIONS).decode()
+        raise refusal(f'the rule {name} says "protects" or "writes without a grant"', VERSION)
+    proposal = Proposal.decode(0, raw) if raw and key.startswith(PROPOSALS) else None
+    if proposal and isinstance(proposal.change, ReleaseSignOffs):
+        raise refusal("a proposal releases sign-offs", VERSION)
 
 
 class _KnownTransactions(ProofVisibility):

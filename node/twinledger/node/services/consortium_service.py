@@ -78,6 +78,8 @@ class ConsortiumService:
             records = {number: state.get(proposal_key(number)) or b"" for number in numbers}
             for number, raw in records.items() if caller.is_outdated else ():
                 older_clients.check_proposal(state, Proposal.decode(number, raw), caller.now_us())
+            for number, raw in records.items() if caller.lacks_protocol_3 else ():
+                before_protocol_3.check_rule_record(proposal_key(number), raw)
             return pb.ListProposalsResponse(
                 proposals=[
                     pb.ProposalRecord(number=number, record=raw) for number, raw in records.items()

@@ -55,6 +55,7 @@ from twinledger.twins.operations.series_exposure import exposed_value, has_priva
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.private.collections import COLLECTIONS
 from twinledger.twins.reading import find_twin, load_twin
+from twinledger.twins.rules import protection
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import block_pb2, operation_pb2, twin_service_pb2
@@ -225,7 +226,7 @@ class _ReadableState:
         return self.visibility.state.keys_after(prefix, after, count) if self._shows(prefix) else []
 
     def tally(self, key: bytes) -> int:
-        if key in (b"private", TWIN_COUNT_KEY, CUSTODY_TALLY):
+        if key in (b"private", TWIN_COUNT_KEY, CUSTODY_TALLY, protection.TALLY):
             return self.visibility.state.tally(key)
         # A tally under another prefix, such as `incoming/`, counts the records of many twins.
         of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix

@@ -225,8 +225,12 @@ def _retire(message: operation_pb2.RetireTwin) -> Actions:
     return [(Verb.RETIRE, f"the twin {name(message.twin_id)}{successor}")]
 
 
+_GRANTING: Final = ", granting the writes named there beyond revocation"
+
+
 def _transfer(message: operation_pb2.TransferTwin) -> Actions:
     rules = f" (bound there by {names(message.rules)})" if message.rules else ""
+    rules += _GRANTING * message.grants_writes
     rules += ", while the seller keeps custody" if message.keeps_custody else ""
     return [
         (Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}{rules}")
@@ -446,7 +450,8 @@ def _add_rule(message: rule_pb2.AddRule) -> Actions:
 
 
 def _accept_rule(message: rule_pb2.AcceptRule) -> Actions:
-    return [(Verb.ACCEPT, f"version {message.version} of the rule {name(message.rule)}")]
+    rule = f"version {message.version} of the rule {name(message.rule)}"
+    return [(Verb.ACCEPT, rule + _GRANTING * message.grants_writes)]
 
 
 def _disable_rule(message: rule_pb2.DisableRule) -> Actions:

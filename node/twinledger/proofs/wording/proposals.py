@@ -14,6 +14,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.members import Consortium
@@ -63,6 +64,11 @@ def meaning(change: Change, before: Consortium | None = None) -> list[str]:
             ]
         case GrantNamespaces(namespaces, member):
             return [_grant(each, member, before) for each in namespaces]
+        case ReleaseSignOffs(member):
+            return [
+                f"On every twin, a sign-off can then be changed or lifted without {name(member)}.",
+                "Its remaining parties must still agree. Until they do, it stays as it is.",
+            ]
 
 
 def settings_in_words(consortium: Consortium) -> dict[str, str]:

@@ -47,6 +47,7 @@ from twinledger.twins.models import model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
+from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.v1 import content_pb2
 
 _Message = TypeVar(
@@ -91,11 +92,14 @@ def put(state: StateDraft, operation: PutContent, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, the codes of `check_put`, or CONTENT_REPEATED.
+            VERSION_MISMATCH, PARTY_MISSING, the codes of `check_put`, or CONTENT_REPEATED.
     """
     twin, path = load_active_twin(state, operation.twin_id), operation.path
     guard = Guard.of(state, twin, context)
+    protection = None if is_file(path) else protection_of(state, twin, context)
     guard.require(Permission.WRITE, (path,), operation.expected_version)
+    if protection:
+        require_consent(state, protection.to_hide(path), context)
     before = check_put(
         state, guard, context.agreed, path, operation.readers, operation.erased_through
     )

@@ -31,6 +31,7 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.operations.telemetry import Batch, checked_sample_size, read_batch
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import SeriesSpan
+from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.twins.series.corrections import SampleChange, correction_key, encode_correction
 from twinledger.twins.series.recounts import (
     OUTLINES_SINCE_PROTOCOL,
@@ -181,11 +182,14 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, MODEL_VIOLATION, RECOUNT_MISSING or HOUR_CHANGED.
+            VERSION_MISMATCH, PARTY_MISSING, MODEL_VIOLATION, RECOUNT_MISSING or HOUR_CHANGED.
     """
     hour, twin = operation.hour, load_active_twin(state, operation.twin_id)
     guard, path = Guard.of(state, twin, context), state_keys.series_leaf_key(hour.series)
+    protection = protection_of(state, twin, context)
     guard.require(Permission.CORRECT, (path,), operation.expected_version)
+    if protection:
+        require_consent(state, protection.to_rewrite(path, "corrects it"), context)
     key = state_keys.series_key(twin.twin_id, hour.series)
     origin = encoded_origin(context, operation.observed_at_us)
     raw = state.get(key)

@@ -26,6 +26,7 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.rules.binding import require_all_parties
 from twinledger.twins.rules.deciding import NOTICES
+from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.v1 import operation_pb2
 
 VALUE_BYTES_MAX: Final = 8_192
@@ -79,7 +80,10 @@ def close_alarm(state: StateDraft, operation: operation_pb2.CloseAlarm, context:
             PARTY_MISSING.
     """
     twin = load_twin(state, TwinId(operation.twin_id))
+    protection = protection_of(state, twin, context)
     Guard.of(state, twin, context).require(Permission.WRITE, (f"{EVENTS}/{operation.name}",), None)
+    if protection:
+        require_consent(state, protection.to_close(operation.name), context)
     if not 1 <= operation.through_version <= twin.version:  # or it would close future alarms
         detail = f"{twin.twin_id} has had no version {operation.through_version}"
         raise LedgerError(Code.VERSION_MISMATCH, detail)

@@ -58,7 +58,7 @@ class Guard:
         """
         if self.rebuilding:
             return
-        twin, access = self.twin, self.access
+        access = self.access
         if access.policy is NO_POLICY:  # the default rules decide all paths alike
             if paths:
                 self.require_at(permission, paths[0])
@@ -67,9 +67,15 @@ class Guard:
                 self.require_at(permission, path)
             for sign_off in access.sign_offs(permission, *paths):
                 self.require_signed(sign_off)
+        if expected_version is not None:
+            self.require_version(expected_version, paths[0] if paths else WHOLE_TWIN)
+
+    def require_version(self, expected_version: int | None, path: str) -> None:
+        """Raises VERSION_MISMATCH if a version is expected, and the twin is at another."""
+        twin = self.twin
         if expected_version is not None and twin.version != expected_version:
             detail = f"{twin.twin_id} is not at the expected version {expected_version}"
-            if self.shows_twin(paths[0]):
+            if self.shows_twin(path):
                 detail = (
                     f"{twin.twin_id} is at version {twin.version}, "
                     f"not the expected {expected_version}"

@@ -37,6 +37,7 @@ from twinledger.twins.records import (
     leaf_origin,
     property_number,
 )
+from twinledger.twins.rules.protection import Protection, protection_of, require_consent
 from twinledger.twins.state_kinds import PROPERTY
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
@@ -53,6 +54,7 @@ _MODEL_WORK: Final = 100
 """The cost of reading a largest model that is in no cache."""
 _ORIGIN_WORK: Final = 15
 """The cost of reading when a property was observed."""
+_NO_PATHS: Final[frozenset[str]] = frozenset()
 _CONTAINERS: Final = (list, dict)
 _SECTIONS: Final[dict[int, Section]] = {
     operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
@@ -203,17 +205,34 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
-            GUARDED_PART, MODEL_VIOLATION, PROPERTY_IS_PRIVATE, TOO_MANY_PROPERTIES or
-            VALUE_IS_LATE.
+            GUARDED_PART, MODEL_VIOLATION, PROPERTY_IS_PRIVATE, TOO_MANY_PROPERTIES,
+            VALUE_IS_LATE or PARTY_MISSING.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     paths = [change.rule_path for change in operation.changes]
+    protection = protection_of(state, twin, context, len(paths))
+    granted = _NO_PATHS
+    if protection is not None:
+        granted = protection.granted(context.authors[0].identity, guard.access, paths)
+        paths = [each for each in paths if each not in granted]
     guard.require(Permission.WRITE, paths, operation.expected_version)
+    if protection is not None:
+        _require_consent(state, protection, operation, context)
     if operation.unless_late and not context.rebuilding:
         _refuse_if_late(state, guard, operation, context)
-    count = change_properties(guard, operation, state, context)
+    count = change_properties(guard, operation, state, context, granted)
     return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
+
+
+def _require_consent(
+    state: StateDraft, protection: Protection, operation: UpdateTwin, context: Context
+) -> None:
+    author = context.authors[0].identity
+    for change in operation.changes:
+        deletes = change.kind is Action.DELETE
+        objections = protection.to_change(change.rule_path, author, deletes=deletes)
+        require_consent(state, objections, context)
 
 
 def _refuse_if_late(
@@ -316,16 +335,20 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
 
 
 def change_properties(
-    guard: Guard, operation: Changing, state: StateDraft, context: Context
+    guard: Guard,
+    operation: Changing,
+    state: StateDraft,
+    context: Context,
+    granted: frozenset[str] = _NO_PATHS,
 ) -> int:
     """Applies the changes and returns the twin's new number of properties.
 
     A twin that is over the limit because a vote lowered it may keep its properties, but not gain
-    any.
+    any. No access rule counts for the `granted` paths.
     """
     if guard.access.policy is not NO_POLICY:
         maps = [each.rule_path for each in operation.changes if type(each.value) is dict]
-        guard.require_no_guard_inside(maps)
+        guard.require_no_guard_inside([each for each in maps if each not in granted])
     grown = _apply_changes(state, guard, operation.changes, context, operation.observed_at_us)
     count, limit = guard.twin.property_count + grown, context.limits.max_properties
     if grown > 0 and count > limit:

@@ -51,6 +51,7 @@ from twinledger.twins.records import (
     relationship_properties,
 )
 from twinledger.twins.rules.binding import carry_over
+from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP
 from twinledger.v1 import operation_pb2
 
@@ -116,14 +117,17 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, MODEL_NOT_FOUND, MODEL_UNRELATED, PATH_CONFLICT, PROPERTY_NOT_FOUND,
-            GUARDED_PART, TOO_MANY_PROPERTIES, MIGRATION_OUTDATED, TWIN_DOES_NOT_FIT or
-            TOO_MANY_ACCEPTED.
+            VERSION_MISMATCH, PARTY_MISSING, MODEL_NOT_FOUND, MODEL_UNRELATED, PATH_CONFLICT,
+            PROPERTY_NOT_FOUND, GUARDED_PART, TOO_MANY_PROPERTIES, MIGRATION_OUTDATED,
+            TWIN_DOES_NOT_FIT or TOO_MANY_ACCEPTED.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
+    protection = protection_of(state, twin, context)
     if not context.rebuilding:
         _require_rights(guard, operation)
+    if protection:
+        require_consent(state, protection.to_migrate(), context)
     model = _new_model(state, twin, operation.model)
     previous, twin = twin, replace(twin, model=model.id)
     guard = Guard(twin, guard.access, guard.authors, rebuilding=guard.rebuilding)

@@ -10,13 +10,14 @@ from typing import Any, Final
 
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.context import Context
+from twinledger.consortium.storing import is_released
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
-from twinledger.ledger.state import StateDraft
+from twinledger.ledger.state import StateDraft, StateView
 from twinledger.ledger.wire import optional
 from twinledger.twins.access_rules import (
     WHOLE_TWIN,
@@ -42,6 +43,7 @@ from twinledger.twins.private.changing import keep_terms, sell_series
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding
+from twinledger.twins.rules.protection import protection_of, require_consent, require_granted
 from twinledger.v1 import operation_pb2
 
 
@@ -139,11 +141,14 @@ def put_sign_off(state: StateDraft, operation: PutSignOff, context: Context) -> 
     """Requires several signatures for a part of a twin.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
-            POLICY_TOO_LARGE.
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH,
+            PARTY_MISSING or POLICY_TOO_LARGE.
     """
+    protection = protection_of(state, load_twin(state, operation.twin_id), context)
     guard, policy = _administered(state, operation, operation.sign_off.path, context)
-    _require_existing_sign_off(guard, policy, operation.sign_off.path)
+    _require_existing_sign_off(state, guard, policy, operation.sign_off.path)
+    if protection:
+        require_consent(state, protection.to_sign_off(operation.sign_off), context)
     policy = _bounded(operation.twin_id, policy.with_sign_off(operation.sign_off), context.limits)
     return _store(state, guard.twin, policy, context)
 
@@ -183,7 +188,7 @@ def delete_sign_off(state: StateDraft, operation: DeleteSignOff, context: Contex
         raise LedgerError(
             Code.NO_SUCH_POLICY_ENTRY, f"{guard.part(operation.path)} has no sign-off"
         )
-    _require_existing_sign_off(guard, policy, operation.path)
+    _require_existing_sign_off(state, guard, policy, operation.path)
     return _store(state, guard.twin, policy.without_sign_off(operation.path), context)
 
 
@@ -204,6 +209,7 @@ class TransferTwin:
     new_owner: MemberName
     rules: tuple[str, ...]
     keeps_custody: bool = False
+    grants_writes: bool = False
 
 
 def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
@@ -212,7 +218,11 @@ def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> Tran
     if len(rules) > binding.FOLLOWED_MAX or not all(map(names.is_rule_version, rules)):
         detail = f"a transfer lists at most {binding.FOLLOWED_MAX} versions like acme/service@2"
         raise LedgerError(Code.INVALID_RULE, detail)
-    return TransferTwin(*fields, new_owner, rules, message.keeps_custody)
+    return TransferTwin(*fields, new_owner, rules, message.keeps_custody, message.grants_writes)
+
+
+def _transfer_protocol(message: operation_pb2.TransferTwin) -> int:
+    return 3 if message.keeps_custody or message.grants_writes else 2 if message.rules else 1
 
 
 def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:
@@ -221,7 +231,7 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, MEMBER_NOT_FOUND, ALREADY_OWNER, PARTY_MISSING, RULES_NOT_AGREED,
-            TOO_MANY_ACCEPTED, TOO_MANY_SERIES or NOT_CUSTODIAN.
+            WRITES_NOT_GRANTED, TOO_MANY_ACCEPTED, TOO_MANY_SERIES or NOT_CUSTODIAN.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -236,6 +246,7 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     handed = replace(twin, owner=operation.new_owner)
     if context.details is not None:
         _require_agreed(binding.carry_over(state, twin, handed, context), operation, context)
+        require_granted(state, operation.rules, operation.grants_writes)
     observed_at_us, keeps = operation.observed_at_us, operation.keeps_custody
     sell_series(state, twin, context, observed_at_us)
     custody.sell(state, twin, operation.new_owner, observed_at_us, context, keeps_custody=keeps)
@@ -268,15 +279,39 @@ def _administered(
 ) -> tuple[Guard, Policy]:
     """Checks that the authors administer the path; returns the guard and the unexpired rules."""
     guard = Guard.of(state, load_twin(state, operation.twin_id), context)
-    guard.require(Permission.ADMINISTER, (path,), operation.expected_version)
-    return guard, guard.access.policy.without_expired(context.time_us)
+    policy = guard.access.policy.without_expired(context.time_us)
+    # Only a sign-off that is there already can be changed without a released member.
+    is_repair = isinstance(operation, PutSignOff | DeleteSignOff) and policy.sign_off(path)
+    if is_repair and not context.rebuilding:
+        guard.require_at(Permission.ADMINISTER, path)
+        for each in guard.access.sign_offs(Permission.ADMINISTER, path):
+            guard.require_signed(without_released(state, each))
+        guard.require_version(operation.expected_version, path)
+    else:
+        guard.require(Permission.ADMINISTER, (path,), operation.expected_version)
+    return guard, policy
 
 
-def _require_existing_sign_off(guard: Guard, policy: Policy, path: PolicyPath) -> None:
+def without_released(state: StateView, sign_off: SignOff) -> SignOff:
+    """Returns a sign-off as it guards a change of sign-offs: without the members that are released.
+
+    It still needs as many signatures as before, unless too few parties are left.
+    """
+    left = [each for each in sign_off.parties if not is_released(state, _member_in(each))]
+    return replace(sign_off, parties=tuple(left), required=min(sign_off.required, len(left)))
+
+
+def _member_in(party: Subject) -> str:
+    return names.member_of(party.identity) if party.identity else party.member or ""
+
+
+def _require_existing_sign_off(
+    state: StateView, guard: Guard, policy: Policy, path: PolicyPath
+) -> None:
     """Requires the signatures of an existing sign-off, or a party could simply remove it."""
     old = policy.sign_off(path)
-    if old is not None:
-        guard.require_signed(old)
+    if old is not None and not guard.rebuilding:
+        guard.require_signed(without_released(state, old))
 
 
 def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:
@@ -334,7 +369,7 @@ KINDS: Final = (
         read=_read_transfer,
         apply=transfer,
         work=1_200,
-        protocol=lambda message: 3 if message.keeps_custody else 2 if message.rules else 1,
+        protocol=_transfer_protocol,
         disclose=disclose_whole,
     ),
 )

@@ -24,7 +24,7 @@ from twinledger.twins.change import encoded_origin, note_change, store_update
 from twinledger.twins.models import load_model
 from twinledger.twins.operations.kind import TwinOperationKind, disclose_whole
 from twinledger.twins.reading import load_twin
-from twinledger.twins.rules import binding, records
+from twinledger.twins.rules import binding, protection, records
 from twinledger.twins.rules.definitions import FAMILY, Definition, rule_name
 from twinledger.twins.rules.records import RuleHead
 from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
@@ -82,6 +82,7 @@ def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -
     state.put(records.rule_key(rule), RuleHead(operation.version, head.withdrawn).encode())
     record = records.encode_version(definition, offered_to, encoded_origin(context, None))
     state.put(records.version_key(name), record)
+    protection.count_version(state, records.version_key(name), record)
     if definition.second is not None:
         _require_members(definition.second.terms.parties, context)
         binding.store_terms(state, name, definition.second.terms)
@@ -125,8 +126,8 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
     """Binds the twins of the first author's member by one version, in place of any other.
 
     Raises:
-        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING
-            or TOO_MANY_ACCEPTED.
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED,
+            WRITES_NOT_GRANTED, PARTY_MISSING or TOO_MANY_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
     context.require_voter(member)
@@ -137,6 +138,7 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
     if operation.version <= records.load_head(state, rule).withdrawn:
         raise LedgerError(Code.RULE_WITHDRAWN, name)
     records.require_offered(name, records.offer_of_version(raw), member)
+    protection.require_granted(state, [name], operation.grants_writes)
     scope = records.scope_of_version(raw)
     previous = records.find_acceptance(state, rule, member)
     is_again = previous is not None and previous.version == operation.version
@@ -283,6 +285,7 @@ KINDS: Final = (
         read=_read_accept,
         apply=accept_rule,
         work=500,
+        protocol=lambda message: 3 if message.grants_writes else 1,
         may_end_keys=False,
     ),
     OperationKind(

@@ -31,7 +31,14 @@ from twinledger.twins.private.collections import Collection
 from twinledger.twins.private.days import Day, Seal, SegmentEntry, chain_links, day_key, find_day
 from twinledger.twins.private.keys import ALL_HOURS, KEY_END, ROOT_BYTES, key_range, split_key
 from twinledger.twins.private.terms import fleet_changed, terms_before
+from twinledger.twins.reading import load_twin
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX, Origin
+from twinledger.twins.rules.protection import (
+    Objection,
+    has_contracts,
+    protection_of,
+    require_consent,
+)
 from twinledger.twins.state_keys import series_leaf_key
 from twinledger.v1 import transaction_pb2
 from twinledger.v1.private_series_pb2 import AnswerSeal, CommitSegment, SealDay
@@ -40,6 +47,9 @@ CHANGES_MAX: Final = 256
 """The changes of its collection that a segment may lag behind."""
 _SEALERS_KEPT: Final = 4
 _CHANGE_WORK: Final = 8
+_CORRECTED_TWINS_MAX: Final = 64
+_TWIN_WORK: Final = 50
+_MAY_CORRECT: Final = "this could also correct a series that a rule protects"
 _AUTHOR_WORK: Final = 400
 """The cost of finding an author's rules for two series of the greatest depth."""
 
@@ -172,9 +182,11 @@ def _commit_work(state: StateView, message: CommitSegment) -> int:
 
 
 def commit(state: StateDraft, message: CommitSegment, context: Context) -> Event:
-    """Adds a segment to its day, or raises as `check_commit` does."""
+    """Adds a segment to its day, or raises PARTY_MISSING, or as `check_commit` does."""
     charge_capped(context, _commit_work(state, message))
     collection = check_commit(state, message, context.authors, context.height, context.time_us)
+    if message.corrects and has_contracts(state):
+        _require_consent(state, message, context)
     day = find_day(state, message.collection, message.day)
     if day is None:
         day = Day(0, ZERO_HASH, context.height, 0)
@@ -185,6 +197,36 @@ def commit(state: StateDraft, message: CommitSegment, context: Context) -> Event
     after = Day(entry.number, digest, day.first_height, context.height, day.seals)
     state.put(day_key(message.collection, message.day), after.encode())
     return _event(EventKind.SEGMENT_COMMITTED, message)
+
+
+def _require_consent(state: StateDraft, message: CommitSegment, context: Context) -> None:
+    """Requires the parties of each protected series that a segment's keys leave room for.
+
+    Its readers cannot judge this, because the state forgets which rules bound a twin when.
+    """
+    first, last = map(split_key, key_range(message.root))
+    if last.twin - first.twin >= _CORRECTED_TWINS_MAX:
+        detail = f"corrections span at most {_CORRECTED_TWINS_MAX} twins; send one for each twin"
+        raise LedgerError(Code.BAD_SEGMENT, detail)
+    objections: list[Objection] = []
+    for number in range(first.twin, last.twin + 1):
+        twin_id = bindings.find_numbered_twin(state, number)
+        if twin_id is None:
+            continue
+        context.budget.charge(_TWIN_WORK + record_work(state, bindings.private_twin_key(twin_id)))
+        private = bindings.find_private_twin(state, twin_id)
+        series = [
+            (first[:2] == (number, position), series_leaf_key(name))
+            for position, name in enumerate(private.series if private else ())
+            if first[:2] <= (number, position) <= last[:2]
+        ]
+        protection = protection_of(state, load_twin(state, twin_id), context, len(series))
+        objections += [  # the author may be a stranger to all but the first
+            each if is_first else each._replace(change=_MAY_CORRECT)
+            for is_first, path in series
+            for each in (protection.to_rewrite(path, "corrects it") if protection else ())
+        ]
+    require_consent(state, objections, context)
 
 
 def _entry(number: int, message: CommitSegment, origin: Origin) -> SegmentEntry:

@@ -1,7 +1,7 @@
 """The operation `record`, which adds samples to series of a twin and to their totals.
 
 No refusal depends on earlier samples. So no sample can block later ones, and an identity that may
-only write learns nothing about them.
+only write learns nothing about them. The exception is a rule that `protects readings`.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ from twinledger.twins.records import (
     SeriesSpan,
     TwinRecord,
 )
+from twinledger.twins.rules.protection import has_contracts, protection_of, require_consent
 from twinledger.twins.series import adding
 from twinledger.twins.series.totals import (
     CALENDAR_END_US,
@@ -192,8 +193,8 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, SERIES_IS_PRIVATE, BAD_SAMPLE_TIME, MODEL_VIOLATION or
-            TOO_MANY_SERIES.
+            VERSION_MISMATCH, SERIES_IS_PRIVATE, BAD_SAMPLE_TIME, PARTY_MISSING, MODEL_VIOLATION
+            or TOO_MANY_SERIES.
     """
     twin = load_active_twin(state, operation.twin_id)
     paths = [batch.rule_path for batch in operation.batches]
@@ -202,7 +203,12 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
     if tallies.has_private(state) and not context.rebuilding:
         series: list[str] = [batch.series for batch in operation.batches]
         private = first_private(state, twin, series, context.budget)
+    late = _late_paths(state, operation) if has_contracts(state) and not context.rebuilding else []
+    protection = protection_of(state, twin, context, len(late)) if late else None
     guard.require(Permission.WRITE, paths, operation.expected_version)
+    if protection is not None:
+        for path in late:
+            require_consent(state, protection.to_backfill(path, context.authors), context)
     if private:
         raise LedgerError(Code.SERIES_IS_PRIVATE, f"{private} of {twin.twin_id}")
     model = model_of(state, twin)
@@ -224,6 +230,16 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
             added = Detail(at, _RECORDED, twin.twin_id, path, batch.times_us, values, span)
             context.details.append(added)
     return store_update(state, twin, context, _RECORDED)
+
+
+def _late_paths(state: StateDraft, operation: Record) -> list[str]:
+    """Returns the path of each batch that does not begin after its series' latest sample."""
+    paths = []
+    for batch in operation.batches:
+        raw = state.get(state_keys.series_key(operation.twin_id, batch.series))
+        if raw is not None and batch.times_us[0] <= SeriesSpan.decode(raw).latest_us:
+            paths.append(batch.rule_path)
+    return paths
 
 
 def _load_span(

@@ -8,8 +8,8 @@ Rules are made of them. Read ``definitions`` (a rule), ``well_formed`` (its chec
 (rules in the state), ``deciding`` (whether one acts) and ``planning`` (its operations). The second
 edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``requiring``,
 ``watching`` (time) and ``progress`` (what it remembers). Protocol 3 adds ``old_data`` (what a
-firing leaves out), ``support`` (how old its cause is) and ``mending`` (corrections under a
-`require`).
+firing leaves out), ``support`` (how old its cause is), ``mending`` (corrections under a
+`require`), and ``protection`` (what only its parties may change).
 ``execution.rules`` runs them.
 Only readers need ``printing`` (a rule as text) and ``listing`` (the records that describe one).
 """

@@ -30,6 +30,12 @@ SILENT_MAX: Final = 8
 DURATION_US_MAX: Final = 3_660 * DAY_US
 FAMILY: Final = "family/"
 """Begins the scope of a rule for a model, its later versions, and the subtypes of all those."""
+READINGS: Final = "readings"
+SETTINGS: Final = "settings"
+RESULTS: Final = "results"
+ALARMS: Final = "alarms"
+PROTECTABLE: Final = (READINGS, SETTINGS, RESULTS, ALARMS)
+"""The words after `protects`, in the order in which they are printed."""
 
 
 class RuleKind(StrEnum):
@@ -143,6 +149,8 @@ class Second:
         duration_us: How long the condition of a `when` must be true.
         silent: The properties and series that must not be written during that time.
         in_total: Whether mirrors add up all stretches in which it is true. Execution ignores it.
+        protects: Those of `PROTECTABLE` that only its parties together may change, ascending.
+        writes_without_grant: Whether it sets its properties whatever the twin's policy says.
         condition_paths: The twin's own paths that the requirement or condition reads, ascending.
         series_paths: The paths of series that any expression reads, ascending.
         series_segments: The number of their segments.
@@ -161,6 +169,8 @@ class Second:
         condition: Node,
         actions: tuple[Action, ...],
         in_total: bool = False,
+        protects: tuple[str, ...] = (),
+        writes_without_grant: bool = False,
     ) -> None:
         paths = condition.paths
         computed = [p for action in actions for node in action.expressions for p in node.paths]
@@ -169,6 +179,8 @@ class Second:
         self.duration_us: Final = duration_us
         self.silent: Final = silent
         self.in_total: Final = in_total
+        self.protects: Final = protects
+        self.writes_without_grant: Final = writes_without_grant
         self.condition_paths: Final[tuple[str, ...]] = own_paths(paths)
         self.series_paths: Final[list[str]] = [
             each for each in own_paths([*paths, *computed]) if each.startswith("telemetry/")
@@ -192,6 +204,10 @@ class Second:
         }
         if self.in_total:
             fields["in_total"] = True
+        if self.protects:
+            fields["protects"] = [*self.protects]
+        if self.writes_without_grant:
+            fields["writes_without_grant"] = True
         return fields
 
 
@@ -253,6 +269,19 @@ class Definition:
         acted = {it.relationship for it in self.actions if it.kind is not ActionKind.CREATE}
         return sorted((read | acted) - {""})
 
+    def protectable(self, word: str) -> tuple[str, ...]:
+        """Returns the own twin's paths, or the alarms, that one of `PROTECTABLE` means."""
+        if word == ALARMS:
+            return tuple(sorted({it.name for it in self.actions if it.kind is ActionKind.RAISE}))
+        if word == RESULTS:
+            own = [it for it in self.actions if it.kind is ActionKind.SET and not it.relationship]
+            paths = {path for action in own for path, _ in action.assignments}
+            return tuple(sorted((paths | {self.path}) - {""}))
+        wants_series = word == READINGS
+        return tuple(
+            [it for it in self.watched_paths if it.startswith("telemetry/") == wants_series]
+        )
+
     @property
     def creates(self) -> bool:
         """Whether an action creates a twin."""
@@ -298,6 +327,8 @@ class Definition:
                 subtypes=self.scope.startswith(FAMILY),
                 follows=second.terms.follows,
                 parties=second.terms.parties,
+                protects=second.protects,
+                writes_without_grant=second.writes_without_grant,
             )
             if self.kind is RuleKind.WHEN:
                 fields["when"].duration_us = second.duration_us
@@ -342,8 +373,16 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
         actions = tuple([_action_from_canonical(each) for each in fields["actions"]])
         if more := fields.get("second"):
             terms = Terms(more["follows"], tuple(more["parties"]))
-            silent, in_total = tuple(more["silent"]), more.get("in_total", False)
-            second = Second(terms, more["duration_us"], silent, expression, actions, in_total)
+            second = Second(
+                terms,
+                more["duration_us"],
+                tuple(more["silent"]),
+                expression,
+                actions,
+                more.get("in_total", False),
+                tuple(more.get("protects", ())),
+                more.get("writes_without_grant", False),
+            )
         name, kind, dead_time_us = fields["name"], RuleKind(fields["kind"]), fields["dead_time_us"]
         path: str = fields["path"]
         return Definition(name, scope, kind, expression, path, dead_time_us, actions, second)

@@ -8,13 +8,14 @@ string, and a malformed node is marked as invalid.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.names import RULE_NAME, SEGMENT, is_name
 from twinledger.ledger.untrusted import legible_quote
+from twinledger.twins.rules.definitions import PROTECTABLE
 from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.v1.rule_pb2 import (
@@ -71,6 +72,9 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str
         if second.parties:
             parties = [it if is_name(it) else legible_quote(it) for it in second.parties]
             lines.append(f"ends only with {', '.join(parties)}")
+        if second.protects:
+            lines.append(f"protects {print_protected(second.protects)}")
+        lines += ["writes without a grant"] * second.writes_without_grant
     elif with_edition:
         lines.append("edition 1")
     if definition.HasField("require"):
@@ -84,6 +88,12 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str
             lines.append(f"at most once in {print_duration(when.dead_time_us)}")
         lines += ["then", *(f"  {print_action(action)}" for action in when.actions)]
     return "\n".join(lines)
+
+
+def print_protected(words: Sequence[str]) -> str:
+    """Returns the words after `protects`."""
+    unknown = [legible_quote(each) for each in words if each not in PROTECTABLE]
+    return ", ".join([*[each for each in PROTECTABLE if each in words], *unknown])
 
 
 def print_condition(when: When) -> str:

@@ -16,6 +16,10 @@ from twinledger.twins.rules.definitions import (
     DURATION_US_MAX,
     FAMILY,
     PARTIES_MAX,
+    PROTECTABLE,
+    READINGS,
+    RESULTS,
+    SETTINGS,
     SILENT_MAX,
     Action,
     ActionKind,
@@ -27,7 +31,14 @@ from twinledger.twins.rules.definitions import (
     overlap,
     twin_scope,
 )
-from twinledger.twins.rules.expressions import Node, checked_own_path, own_paths, read_expression
+from twinledger.twins.rules.expressions import (
+    RELATED,
+    Node,
+    checked_own_path,
+    own_paths,
+    read_expression,
+    related_path,
+)
 from twinledger.v1 import rule_pb2
 
 
@@ -45,13 +56,15 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
     second = _read_second(message, rule)
     scope = FAMILY + message.model if message.second.subtypes else rule.scope
     fields = (rule.expression, rule.path, rule.dead_time_us, rule.actions)
-    return Definition(rule.name, scope, rule.kind, *fields, second)
+    definition = Definition(rule.name, scope, rule.kind, *fields, second)
+    _check_protection(definition, second)
+    return definition
 
 
 def protocol_of_definition(message: rule_pb2.RuleDefinition) -> int:
     """Returns the first protocol version that has all fields that are set in a rule."""
     when = message.when
-    if when.in_total:
+    if when.in_total or len(message.second.protects) > 0 or message.second.writes_without_grant:
         return 3
     is_new = message.HasField("second") or when.duration_us != 0 or len(when.silent) > 0
     return 2 if is_new or any(each.set.each or each.send.each for each in when.actions) else 1
@@ -81,12 +94,39 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:
         only_raises = all(each.kind is ActionKind.RAISE for each in rule.actions)
         _check(only_raises, "a total can only raise events")
     terms = Terms(edition.follows, parties)
-    second = Second(terms, when.duration_us, silent, rule.expression, rule.actions, when.in_total)
+    second = Second(
+        terms,
+        when.duration_us,
+        silent,
+        rule.expression,
+        rule.actions,
+        when.in_total,
+        tuple(edition.protects),
+        edition.writes_without_grant,
+    )
     _check(
         not (second.reads_before and second.duration_us),
         "a comparison with the previous value is true for a moment, not for a duration",
     )
     return second
+
+
+def _check_protection(rule: Definition, second: Second) -> None:
+    """Refuses a line that would promise more than it holds: it ends at the rule's own twin."""
+    words = second.protects
+    is_known = all(each in PROTECTABLE for each in words) and _ascends(words)
+    _check(is_known, f"it protects some of {', '.join(sorted(PROTECTABLE))}, in that order")
+    has_parties = not words or len(second.terms.parties) > 0
+    _check(has_parties, 'only parties can protect something; add "ends only with MEMBER"')
+    for each in [related_path(it) for it in rule.paths if it.startswith(RELATED)] if words else []:
+        word = READINGS if each[1].startswith("telemetry/") else SETTINGS
+        _check(word not in words, f"it cannot protect the {word} of the twin related by {each[0]}")
+    for action in rule.actions:
+        is_own = action.kind is not ActionKind.SET or not action.relationship
+        fault = f"it cannot protect its {RESULTS} on the twin related by {action.relationship}"
+        _check(is_own or RESULTS not in words, fault)
+    needs_grant = not second.writes_without_grant or len(rule.protectable(RESULTS)) > 0
+    _check(needs_grant, 'it sets no property of its own twin; remove "writes without a grant"')
 
 
 def _ascends(items: tuple[str, ...]) -> bool:

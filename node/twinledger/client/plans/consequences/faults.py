@@ -13,7 +13,11 @@ from twinledger import rule_text
 from twinledger.client.plans.consequences import rule_rights
 from twinledger.client.plans.consequences.cache import harmless, read_along
 from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
-from twinledger.client.plans.consequences.needed_parties import ended, missing_parties
+from twinledger.client.plans.consequences.needed_parties import (
+    VOTE_RELEASES,
+    ended,
+    missing_parties,
+)
 from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleVersion
 from twinledger.inputs.findings import Finding, Weight
@@ -250,6 +254,8 @@ def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator
         if lost and in_force(each, excerpt.now_us):
             where = harmless(twin.standing.id) + f" at {each.path}" * bool(each.path)
             text = f"The sign-off of {where} cannot be met, nor lifted: {some(lost)} cannot sign."
+            if missing_parties(each.parties, each.required, excerpt.members, set()):
+                text += VOTE_RELEASES
             yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=each.path)
 
 

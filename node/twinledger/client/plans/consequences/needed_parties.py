@@ -33,6 +33,10 @@ from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest, ListTwinsResponse
 
+VOTE_RELEASES: Final = (
+    " Under protocol 3, a vote can let the others lift it without a removed member"
+    " (docs/operations/governance.md)."
+)
 _FOUND_MAX: Final = 1_000
 _NAMES_MAX: Final = 100
 """The most parties that a node looks for at once."""
@@ -72,6 +76,7 @@ class Losses:
             if twins:
                 text = f"Without {name} the sign-off of {some(twins)} cannot be met, nor lifted:"
                 text += f" what it guards is frozen until it expires, if ever. {advice}."
+                text += VOTE_RELEASES * ("/" not in name)
                 warnings.append(Finding("SIGN_OFF_UNMEETABLE", text, party=name))
         if self.owned:
             text = f"{name} owns {some(self.owned)}. Afterwards nobody has an owner's rights there,"

@@ -22,6 +22,7 @@ from twinledger.twins.policy import NO_POLICY, Policy
 from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import ActionKind
 from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
+from twinledger.twins.rules.protection import Contract, is_granted
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.twins.tallies import maker_of
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -85,13 +86,18 @@ def needs_of(message: RuleDefinition) -> list[Need]:
 def implied_rights(message: RuleDefinition) -> list[Need]:
     """Returns what a rule may do without a grant, because the twin's owner has accepted its text.
 
-    In the second edition that is to read the twin, and to raise events on it.
+    In the second edition that is to read the twin and to raise events on it. With `writes without a
+    grant` it is also to set its properties.
     """
+    free = (
+        Permission.READ | Permission.WRITE
+        if message.second.writes_without_grant
+        else Permission.READ
+    )
     return [
         each
         for each in (uses_of(message) if message.HasField("second") else ())
-        if not each.relationship
-        and (each.permission is Permission.READ or each.path.startswith(f"{EVENTS}/"))
+        if not each.relationship and (each.permission in free or each.path.startswith(f"{EVENTS}/"))
     ]
 
 
@@ -183,7 +189,10 @@ def lacking(
     """Yields what a version lacks for one twin, there and on the targets whose access is known."""
     caller, fan_out = acting_identity(version_name), read_definition(definition).fan_out
     buyers = [own.owner] if definition.second.follows and (own := access_to(twin_id)) else []
-    for name, permission, path in needs_of(definition):
+    for name, permission, path in [
+        *needs_of(definition),
+        *_hindered(definition, access_to(twin_id)),
+    ]:
         targets = [target for each, target in links if each == name] if name else [twin_id]
         is_read = permission is Permission.READ
         on_each = fan_out is not None and fan_out.relationship == name and not is_read
@@ -199,6 +208,15 @@ def lacking(
                 readers = (acting_identity(f"{each}/@") for each in (maker, *buyers))
                 if not any(access.decide(each, permission, path).allowed for each in readers):
                     yield MissingRight(target, path, permission, False, maker)
+
+
+def _hindered(definition: RuleDefinition, access: Access | None) -> list[Need]:
+    """Returns the writes without a grant that need ordinary rights, because of a sign-off."""
+    contract = Contract.of("", read_definition(definition))
+    if contract is None or access is None:
+        return []
+    paths = [each for each in contract.granted if not is_granted(contract, access, each)]
+    return [Need("", Permission.WRITE, each) for each in paths]
 
 
 async def visible_policy(
@@ -218,7 +236,8 @@ def links_of(twin: Twin) -> Links:
 def access_of(policy: TwinPolicy, now_us: int) -> Access:
     """Returns what decides on access under a policy that was read, as a node would."""
     whole = own_policy(policy).with_fleet(fleet_of(policy.fleet_rules), now_us)
-    return Access(MemberName(policy.owner), whole, now_us)
+    custodian = MemberName(policy.custodian or policy.owner)
+    return Access(MemberName(policy.owner), whole, now_us, custodian)
 
 
 def own_policy(policy: TwinPolicy) -> Policy:

@@ -7,6 +7,7 @@ from twinledger.client.reading.best_effort import some
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import listing
+from twinledger.rule_text.explaining import protection_sentences
 from twinledger.twins.content.records import Content
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -67,6 +68,7 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
             f" {listing(ends)}. You can always retire a twin. It also ends when the consortium"
             f" removes {' or '.join(dict.fromkeys([member, parties]))}."
         )
+    yield from protection_sentences(definition)
     if terms.binds:
         yield (
             "It stays with a twin that is migrated. It raises an alarm on a migration, when it"

@@ -166,9 +166,10 @@ class NewVote:
 
 @dataclass(frozen=True, slots=True)
 class Accepting:
-    """The version of the rule that you have read."""
+    """The version of the rule that you have read, and whether it may write without a grant."""
 
     version: int
+    grant_writes: bool = False
 
 
 def parse(kind: Any, raw: bytes) -> Any:

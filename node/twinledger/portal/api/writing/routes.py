@@ -253,5 +253,6 @@ async def accept_rule(write: Write, body: bodies.Accepting) -> Response:
     if not 0 < body.version <= _VERSION_MAX:
         refuse("version", f"expected 1 to {_VERSION_MAX}")
     path = write.request.path_params
-    action = agreements.accept_rule(f"{path['member']}/{path['name']}@{body.version}")
+    version = f"{path['member']}/{path['name']}@{body.version}"
+    action = agreements.accept_rule(version, grant_writes=body.grant_writes)
     return answer(await run(write, action))

@@ -32,6 +32,7 @@ _ADVICE: Final = {
         (Code.SIGN_OFF_MISSING, Code.PARTY_MISSING),
         "Others must sign this change too. Ask your admin to collect their signatures.",
     ),
+    Code.WRITES_NOT_GRANTED: "Whoever asked for it must ask again, and grant the rule's writes.",
     Code.ACCESS_DENIED: "Ask an admin of the twin's owner for the right to do this.",
     Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
     Code.LOGIN_REQUIRED: "Reload the page, and log in again.",

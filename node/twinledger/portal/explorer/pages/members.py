@@ -12,6 +12,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.consortium.governance.plan import Quorums
@@ -186,6 +187,8 @@ def title_of(change: Change) -> str:
         case GrantNamespaces(namespaces, member):
             right = f"the right to register models under {phrases.listing(namespaces)}"
             return f"Give {member} {right}" if member else f"Take back {right}"
+        case ReleaseSignOffs(member):
+            return f"Let sign-offs be changed without {member}"
 
 
 def _status(detail: ProposalDetail) -> None:
@@ -364,6 +367,8 @@ def proposed_terms(change: Change) -> dict[str, str]:
             return {"protocol version": str(version), "from block": f"{height:,}"}
         case GrantNamespaces(namespaces, holder):
             return {f"models under {each}": holder or "nobody" for each in namespaces}
+        case ReleaseSignOffs(member):
+            return {f"changing a sign-off needs {member}": "no"}
 
 
 def _terms(agreed: Consortium) -> dict[str, str]:

@@ -35,7 +35,7 @@ from twinledger.portal.web.principals import can_sign
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule
 from twinledger.twins.rules.expressions import RELATED
-from twinledger.twins.rules.printing import offer_text
+from twinledger.twins.rules.printing import offer_text, print_protected
 
 _PAGE: Final = 25
 _FIRINGS_PAGE: Final = 10
@@ -221,8 +221,9 @@ def _heading(rule: RuleSummary, version: RuleVersion) -> Tag:
     """Adds the heading, and returns the box for its badges."""
     rights = f"It reads and writes with the rights of an operator of {rule.member}."
     if version.edition > 1:
+        verbs = "read, set and raise" if version.writes_without_grant else "read and raise"
         rights = (
-            "It may read and raise what it names on the twins that it binds. For the rest it has"
+            f"It may {verbs} what it names on the twins that it binds. For the rest it has"
             f" the rights of an operator of {rule.member}."
         )
     with frame.heading(rule.name, rights, above=frame.section("Rules")).badges:
@@ -258,11 +259,13 @@ def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ..
         terms += ["It stays with a twin that gets a new owner."] * version.follows
         if version.parties:
             terms.append(f"You can end it only together with {phrases.listing(version.parties)}.")
+        if version.writes_without_grant:
+            terms.append("You grant it the writes that it names, and cannot revoke them.")
         elements.line(" ".join(terms))
         text_and_sentences(version, explanation)
 
     async def accept() -> None:
-        action = agreements.accept_rule(version.id)
+        action = agreements.accept_rule(version.id, grant_writes=version.writes_without_grant)
         title = f"Accept the rule {version.id}?"
         await confirm(visit, title, action, verb="Accept", details=details)
 
@@ -302,6 +305,8 @@ def _about(version: RuleVersion, subjects: _Subjects) -> None:
                     "its end needs": phrases.listing(["the twin's owner", *version.parties]),
                 }
             )
+        if version.protects:
+            elements.facts({"only its parties change": f"its {print_protected(version.protects)}"})
         with elements.fact("added on"):
             elements.link(words.moment(version.block_time_us), f"/blocks/{version.height}")
 

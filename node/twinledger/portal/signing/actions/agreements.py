@@ -56,11 +56,11 @@ async def _check_vote(ledger: Ledger, number: int, plan: bytes) -> None:
     warn(reviewed.warnings if reviewed else ())
 
 
-def accept_rule(version: str) -> Action:
+def accept_rule(version: str, *, grant_writes: bool = False) -> Action:
     """Binds the actor's member's twins by a version of a rule, such as `acme/service@2`."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        return [acceptance(ledger.rules, version)]
+        return [acceptance(ledger.rules, version, grant_writes=grant_writes)]
 
     return Action(build)
 

@@ -30,6 +30,8 @@ export function proposal({ change }: Propose): string {
       const fate = member ? `given to the company ${name(member)}` : "taken back";
       return `the right to register models under ${names(namespaces)} be ${fate}`;
     }
+    case "releaseSignOffs":
+      return `demands for signatures be changeable without the removed company ${name(change.value.member)}`;
     case undefined:
       return fail("UNKNOWN_OPERATION");
   }

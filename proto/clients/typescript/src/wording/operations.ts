@@ -183,8 +183,13 @@ function retireTwin({ twinId, successorId }: wire.RetireTwin): Action[] {
   return [["retire", `the twin ${name(twinId)}${successor}`]];
 }
 
-function transferTwin({ twinId, newOwner, rules, keepsCustody }: wire.TransferTwin): Action[] {
-  const bound = rules.length > 0 ? ` (bound there by ${names(rules)})` : "";
+function granting({ grantsWrites }: { grantsWrites: boolean }): string {
+  return grantsWrites ? ", granting the writes named there beyond revocation" : "";
+}
+
+function transferTwin(it: wire.TransferTwin): Action[] {
+  const { twinId, newOwner, rules, keepsCustody } = it;
+  const bound = (rules.length > 0 ? ` (bound there by ${names(rules)})` : "") + granting(it);
   const kept = keepsCustody ? ", while the seller keeps custody" : "";
   return [["transfer", `the twin ${name(twinId)} to ${name(newOwner)}${bound}${kept}`]];
 }
@@ -404,7 +409,7 @@ const ACTIONS: { [K in keyof Messages]: (message: Messages[K]) => Action[] } = {
   approve,
   decline: (it) => [["decline", `approval ${it.approval}`]],
   addRule,
-  acceptRule: (it) => [["accept", `version ${it.version} of the rule ${name(it.rule)}`]],
+  acceptRule: (it) => [["accept", `version ${it.version} of the rule ${name(it.rule)}${granting(it)}`]],
   disableRule: (it) => [
     ["disable", `the rule ${name(it.rule)} for ${it.everywhere ? "every" : "one"} company's twins`],
   ],
