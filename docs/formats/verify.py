@@ -707,7 +707,7 @@ STATE_KEY = (
     rb"(consortium|configuration|protocol|allowances|proposals|approvals|private-twins)\Z"
     rb"|(identity|proposal|recovery|allowance-used|private-twin|twin-number|private-models"
     rb"|collection|collection-change|collection-day|former-terms|former-fleet|unseen|skipped"
-    rb"|custody|custody-entry"
+    rb"|custody|custody-entry|released"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
     rb"|correction|recount|fleet|relationship-types|approval|open-approvals"
@@ -1061,6 +1061,7 @@ def check_receipt(proof, header):
 
 HOUR_US, DAY_US, LEAD_US = 3_600_000_000, 86_400_000_000, 600_000_000
 BINDING = "owner readers keep_days from_us to_us begun ended closed removed erased sold"
+LEG = "named custodian handed_us"
 MAKERS_CODES = ("TWIN_RETIRED", "ACCESS_DENIED", "SIGN_OFF_MISSING", "MODEL_VIOLATION")
 
 
@@ -1216,7 +1217,8 @@ def evident_refusal(leaf, hour, details, binding):
     except Refused:
         return "BAD_SEGMENT"
     is_open = binding.begun < height and not 0 < binding.closed < height
-    is_late = 0 < binding.ended < height and max(times) >= binding.to_us + LEAD_US * corrects
+    end_us = binding.last_us if corrects else binding.to_us
+    is_late = 0 < binding.ended < height and max(times) >= end_us
     if not is_open or is_late or min(times) < binding.from_us:
         return "SERIES_NOT_BOUND"
     return "BAD_SAMPLE_TIME" if max(times) > block_us + LEAD_US else ""
@@ -1236,7 +1238,9 @@ def series_state(state):
     must(decoded(values.pop(f"twin-number/{state['number']}")) == twin_id)
     record, bindings = decoded(item["leaf"]["record"]), {}
     for number, items in enumerate(record["bindings"]):
-        it = SimpleNamespace(**dict(zip(BINDING.split(), items, strict=True)), number=number)
+        fields = dict(zip(f"{BINDING} {LEG * (len(items) > 11)}".split(), items, strict=True))
+        it = SimpleNamespace(**fields, number=number)
+        it.last_us = max(it.to_us, fields.get("handed_us", 0)) + LEAD_US
         it.collection = domain("collection", encoded(items[:3]))[:16].hex()
         it.slot = state["number"] << 24 | record["number"] << 13 | number << 5
         bindings[it.slot] = it
@@ -1287,7 +1291,7 @@ def spans_of(it, withheld):
     """Returns each binding that is shown, with its hours since 1970."""
     spans, hidden = [], []
     for each in it.bindings.values():
-        first_us, last_us = max(it.from_us, each.from_us), min(it.to_us - 1, each.to_us + LEAD_US)
+        first_us, last_us = max(it.from_us, each.from_us), min(it.to_us - 1, each.last_us)
         if first_us > last_us:
             continue
         if each.erased:

@@ -390,8 +390,8 @@ twinledger model private 'dtmi:clinic:Patient;1' --end --devnet D
     "readers",
     multiple=True,
     metavar="READER",
-    help="A reader besides your member: member:NAME, member:NAME:ROLE, identity:MEMBER/NAME or"
-    " all. Repeat it for more.",
+    help="A reader besides your member: member:NAME, member:NAME:ROLE, identity:MEMBER/NAME,"
+    " all, or custodian for whoever had the twin at a sample's time. Repeat it for more.",
 )
 @click.option("--keep", metavar="TIME", help="Keep samples so long: 30d, 10y. Default: forever.")
 @click.option("--end", is_flag=True, help="Allow public series again. Private ones stay private.")

@@ -161,7 +161,8 @@ class Judge:
         if it.collection != self._collection or it.begun >= height or 0 < it.closed < height:
             return None
         terms, guard, times_us = twins.rights(twin_id, it)
-        to_us = it.to_us + SAMPLE_LEAD_US_MAX * entry.corrects if 0 < it.ended < height else INT_MAX
+        end_us = it.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else it.to_us
+        to_us = end_us if 0 < it.ended < height else INT_MAX
         borders = [it.begun + 1, it.ended + 1, it.closed + 1]
         heights = _between([*borders, terms.heights.start, terms.heights.stop], height)
         refusal, conform = _refusal(guard, series, entry), self._conform(terms, series)

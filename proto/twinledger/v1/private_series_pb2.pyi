@@ -51,7 +51,9 @@ class BindSeries(google.protobuf.message.Message):
 
     @property
     def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
-        """Who may read them, strictly ascending: subjects as in PutContent, or all. One is of the owner."""
+        """Who may read them, strictly ascending: subjects as in PutContent, all, custodian or
+        custodian:ROLE. One is of the owner.
+        """
 
     def __init__(
         self,

@@ -510,6 +510,9 @@ class PrivateSeriesRecord(google.protobuf.message.Message):
         REMOVED_FIELD_NUMBER: builtins.int
         ERASED_FIELD_NUMBER: builtins.int
         SOLD_FIELD_NUMBER: builtins.int
+        NAMED_FIELD_NUMBER: builtins.int
+        CUSTODIAN_FIELD_NUMBER: builtins.int
+        HANDED_US_FIELD_NUMBER: builtins.int
         owner: builtins.str
         """The twin's owner when it began."""
         keep_days: builtins.int
@@ -528,6 +531,10 @@ class PrivateSeriesRecord(google.protobuf.message.Message):
         """The height that erased it."""
         sold: builtins.int
         """The first height after it began at which the twin was transferred."""
+        custodian: builtins.str
+        """The member for which that reader stood; empty if it was not named."""
+        handed_us: builtins.int
+        """If a hand-over ended it: up to when it was taking samples by then; else 0."""
         @property
         def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
             """The subjects with which it began, ascending."""
@@ -535,6 +542,10 @@ class PrivateSeriesRecord(google.protobuf.message.Message):
         @property
         def removed(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord.Removal]:
             """The readers who lost it, in order."""
+
+        @property
+        def named(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+            """The readers as they were named, while one of them is `custodian`; else empty."""
 
         def __init__(
             self,
@@ -550,8 +561,11 @@ class PrivateSeriesRecord(google.protobuf.message.Message):
             removed: collections.abc.Iterable[global___PrivateSeriesRecord.Removal] | None = ...,
             erased: builtins.int = ...,
             sold: builtins.int = ...,
+            named: collections.abc.Iterable[builtins.str] | None = ...,
+            custodian: builtins.str = ...,
+            handed_us: builtins.int = ...,
         ) -> None: ...
-        def ClearField(self, field_name: typing.Literal["begun", b"begun", "closed", b"closed", "ended", b"ended", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "owner", b"owner", "readers", b"readers", "removed", b"removed", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
+        def ClearField(self, field_name: typing.Literal["begun", b"begun", "closed", b"closed", "custodian", b"custodian", "ended", b"ended", "erased", b"erased", "from_us", b"from_us", "handed_us", b"handed_us", "keep_days", b"keep_days", "named", b"named", "owner", b"owner", "readers", b"readers", "removed", b"removed", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
 
     @typing.final
     class Removal(google.protobuf.message.Message):
@@ -1287,12 +1301,15 @@ class GetAccessResponse(google.protobuf.message.Message):
     PARTIAL_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     FLEET_RULES_FIELD_NUMBER: builtins.int
+    CUSTODIAN_FIELD_NUMBER: builtins.int
     owner: builtins.str
     """The member that owns the twin."""
     partial: builtins.bool
     """True when there are rules or sign-offs that the caller may not see."""
     height: builtins.int
     """The height it was read at."""
+    custodian: builtins.str
+    """Protocol 3. The member that has the twin's thing, if that is not its owner."""
     @property
     def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.AccessRule]:
         """Its rules, in the order of path, subject and effect."""
@@ -1316,8 +1333,9 @@ class GetAccessResponse(google.protobuf.message.Message):
         partial: builtins.bool = ...,
         height: builtins.int = ...,
         fleet_rules: collections.abc.Iterable[global___FleetRule] | None = ...,
+        custodian: builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["fleet_rules", b"fleet_rules", "height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["custodian", b"custodian", "fleet_rules", b"fleet_rules", "height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]) -> None: ...
 
 global___GetAccessResponse = GetAccessResponse
 

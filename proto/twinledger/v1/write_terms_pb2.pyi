@@ -187,7 +187,9 @@ class SeriesWriteTerms(google.protobuf.message.Message):
 
     @property
     def next(self) -> global___BindingWriteTerms:
-        """Without a current binding: the terms of a new one. Its readers are the twin's default, if any."""
+        """Without a current binding: the terms of a new one. Its readers are the twin's default, if any,
+        and can have `custodian`.
+        """
 
     @property
     def gone_us(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
@@ -230,6 +232,7 @@ class BindingWriteTerms(google.protobuf.message.Message):
     REOPENED_US_FIELD_NUMBER: builtins.int
     MODEL_FIELD_NUMBER: builtins.int
     REFUSAL_FIELD_NUMBER: builtins.int
+    NAMED_FIELD_NUMBER: builtins.int
     owner: builtins.str
     """The owner of its collection."""
     keep_days: builtins.int
@@ -254,6 +257,10 @@ class BindingWriteTerms(google.protobuf.message.Message):
     def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The readers of its collection."""
 
+    @property
+    def named(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The readers as they were named, if one of them is `custodian`."""
+
     def __init__(
         self,
         *,
@@ -268,8 +275,9 @@ class BindingWriteTerms(google.protobuf.message.Message):
         reopened_us: builtins.int = ...,
         model: builtins.str = ...,
         refusal: builtins.str = ...,
+        named: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["closed", b"closed", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "model", b"model", "owner", b"owner", "readers", b"readers", "refusal", b"refusal", "reopened_us", b"reopened_us", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["closed", b"closed", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "model", b"model", "named", b"named", "owner", b"owner", "readers", b"readers", "refusal", b"refusal", "reopened_us", b"reopened_us", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
 
 global___BindingWriteTerms = BindingWriteTerms
 

@@ -30,17 +30,17 @@ def at(minutes):
 class Watched(Correcting):
     """It has the twin `box`. If it `is_private`, so is each series that `send` writes."""
 
-    def __init__(self, url, folder, *, is_private=False):
+    def __init__(self, url, folder, *, is_private=False, who=UTILITY):
         super().__init__(url)
         self.upgrade(3)
         self.is_private, self.files = is_private, Files(self)
-        self.kept = KeptLake(self.files, folder)
+        self.kept = KeptLake(self.files, folder, who)
         self.restart()
         self.run(op.create_twin("box", model=MODEL))
 
     def restart(self):
         write = self.writer.store_episodes
-        self.keepers = Keepers(self.database, self.kept.lake, UTILITY.identity, write)
+        self.keepers = Keepers(self.database, self.kept.lake, self.kept.who.identity, write)
 
     def rebuild(self):
         def forget(store):
@@ -84,15 +84,15 @@ class Watched(Correcting):
             assert not all(self.keepers.step(keeper, self.kept.now_us()) for _ in range(2_000))
 
     @contextmanager
-    def view(self, identity=UTILITY.identity):
+    def view(self, identity=None):
         lake, now_us = self.kept.lake, self.kept.now_us()
         with self.database.reading(None) as it, ExitStack() as stack:
             access = LakeAccess(
-                "utility",
+                self.kept.who.identity.partition("/")[0],
                 lambda _: stack.enter_context(lake.snapshot(it, now_us)),
                 mirror_folder=lake.folder.parent,
             )
-            yield View.open(it, identity, now_us, access)
+            yield View.open(it, identity or self.kept.who.identity, now_us, access)
 
     def stored(self, query):
         self.settle()

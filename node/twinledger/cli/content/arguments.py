@@ -50,7 +50,7 @@ def require_public(typed: Mapping[str, Any], private: Collection[str], *names: s
 def checked_readers(texts: tuple[str, ...]) -> tuple[str, ...]:
     """Returns readers as they were typed; suggests the form of one that is a bare name."""
     for text in texts:
-        if not text.startswith(("member:", "identity:", "everyone")):
+        if not text.startswith(("member:", "identity:", "everyone", "custodian")):
             kind = "identity" if "/" in text else "member"
             raise click.UsageError(f"{text!r} is not a reader; did you mean {kind}:{text}?")
     return texts
@@ -91,7 +91,8 @@ def private_series_options(command: Command) -> Command:
         callback=checked,
         metavar="READER",
         help="Keep the samples private, for the twin's owner, your member and this reader:"
-        " member:NAME, member:NAME:ROLE, identity:MEMBER/NAME or all. Repeat it for more. A private"
+        " member:NAME, member:NAME:ROLE, identity:MEMBER/NAME or all. Or custodian, for whoever had"
+        " the twin at a sample's time; your member is then not added. Repeat it for more. A private"
         " series stays so without it.",
     )
     keep = click.option(

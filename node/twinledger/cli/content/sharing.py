@@ -64,8 +64,8 @@ def share(
     """Adds readers to the private properties, files and series at or below NAME.
 
     A READER is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Its member's node gets the
-    newest version and all later ones. Of a series it gets the samples from now on, and the
-    READER all stands for every member.
+    newest version and all later ones. Of a series it gets the samples from now on. For a series,
+    the READER all stands for every member, and custodian for whoever has the twin at the time.
     """
     if not (readers or keep or make_private):
         raise click.UsageError("name a READER")

@@ -48,4 +48,4 @@ async def readership(write: "PrivateWrite", samples: Samples, *, dry_run: bool) 
         write.skip()
         return []
     bindings = (await write.check(samples, dry_run=dry_run)).bindings
-    return [Readership(each.readers, each.keep_days) for each in bindings]
+    return [*dict.fromkeys(Readership(it.standing_readers, it.keep_days) for it in bindings)]

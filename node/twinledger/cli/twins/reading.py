@@ -203,7 +203,7 @@ def _print_private_series(twin: Twin, units: Mapping[str, str], full: bool) -> N
         if it.time_us is None:
             text = marks.get(it.error.code, "(unknown)") if it.error else "(no sample)"
         text += " (with gaps)" if it.gaps else ""
-        readers, days = ", ".join(record.latest.present_readers), record.latest.keep_days
+        readers, days = ", ".join(record.latest.standing_readers), record.latest.keep_days
         kept = plural(days, "day") if days else None
         rows.append((it.name, time_text(it.time_us), text, readers or None, kept))
     click.echo()

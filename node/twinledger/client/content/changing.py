@@ -13,8 +13,7 @@ from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.twins.content.records import Content
-from twinledger.twins.content.rights import holders_of
-from twinledger.twins.private.collections import EVERY_MEMBER, is_holder
+from twinledger.twins.private.collections import is_custodian, is_holder, named_holders
 
 _ERASURE_WORK: Final = 2_000
 """More than the erasure of content costs for each author."""
@@ -99,9 +98,16 @@ class Selection:
         staying = self.series.readers - readers
         texts = [
             f"{member} still holds samples, for {', '.join(others)}."
-            for member in sorted(holders_of(readers - {EVERY_MEMBER}))
+            for member in sorted(named_holders(readers))
             if (others := sorted(each for each in staying if is_holder([each], member)))
         ]
+        legs = (it for each in self.series.periods.values() for it in each if it.named)
+        if any(map(is_custodian, staying)):
+            texts += [
+                f"{member} reads again as the custodian, after the next hand-over to it or the"
+                " next change of readers. To prevent that, remove the reader custodian."
+                for member in sorted(named_holders(readers) & {it.custodian for it in legs})
+            ]
         if public := [each.name for each in self._twin.series if each.name in self.series.periods]:
             texts.append(f"every member keeps the earlier public samples of {', '.join(public)}.")
         return self._still_stored(texts)

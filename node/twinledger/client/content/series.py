@@ -14,6 +14,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.twins.operations.private_series import SERIES_MAX
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
+from twinledger.twins.private.collections import is_custodian
+from twinledger.twins.private.legs import LEGS_WORK_MAX
 
 TOP: Final = "telemetry/"
 
@@ -31,6 +33,11 @@ def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
     if exact and "/" in name:
         return exact
     return [each for each in twin.private_series if is_within(each.name, name)] or exact
+
+
+def _readers(binding: SeriesBinding) -> set[str]:
+    """Returns the readers that a binding can lose."""
+    return {*binding.present_readers, *binding.standing_readers}
 
 
 class NamedSeries:
@@ -60,7 +67,7 @@ class NamedSeries:
     @property
     def readers(self) -> set[str]:
         """The present readers of the periods that it reaches."""
-        return {one for each in self.periods.values() for it in each for one in it.present_readers}
+        return {one for each in self.periods.values() for it in each for one in _readers(it)}
 
     def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
         """Returns the bindings with more readers. With `adds`, the name becomes a private series.
@@ -77,7 +84,7 @@ class NamedSeries:
             is_erased = bool(own and own.erased and not current)
             if is_erased and name != self._name:
                 continue
-            before = frozenset(current.readers if current else [f"member:{owner}"])
+            before = frozenset(current.standing_readers if current else [f"member:{owner}"])
             days = own.keep_days if own else 0
             after = before | readers, days if keep_days is None else keep_days
             if current is None or after != (before, days):
@@ -87,7 +94,9 @@ class NamedSeries:
             each
             for (named, days, reopens), names in alike.items()
             for each in self._in_parts(
-                partial(bind, readers=named, keep_days=days, reopens=reopens), names
+                partial(bind, readers=named, keep_days=days, reopens=reopens),
+                names,
+                looks_back=any(map(is_custodian, named)),
             )
         ]
 
@@ -96,7 +105,7 @@ class NamedSeries:
         names = [
             name
             for name, periods in self.periods.items()
-            if any(not readers.isdisjoint(each.present_readers) for each in periods)
+            if any(not readers.isdisjoint(_readers(each)) for each in periods)
         ]
         build = partial(operations.unshare_series, readers=readers, former_owner=self.former_owner)
         return [*self._in_parts(build, names)]
@@ -108,7 +117,7 @@ class NamedSeries:
 
     def unreached(self, readers: frozenset[str] | None = None) -> list[Finding]:
         """Returns a warning if other owners have periods, or such with one of some readers."""
-        periods = [it for it in self._of_others if not readers or readers & {*it.present_readers}]
+        periods = [it for it in self._of_others if not readers or readers & _readers(it)]
         texts = [
             f"the private samples of the time in which {owner} has owned {self._twin.id} stay as"
             f" they are. Only {owner} can unshare or erase them."
@@ -124,7 +133,11 @@ class NamedSeries:
             raise LedgerError(Code.SERIES_ERASED, f"{self._name or 'all'} of {self._twin.id}")
 
     def _in_parts(
-        self, build: Callable[[str, Sequence[str]], Operation], names: Iterable[str]
+        self,
+        build: Callable[[str, Sequence[str]], Operation],
+        names: Iterable[str],
+        *,
+        looks_back: bool = False,
     ) -> Iterator[Costed]:
         """Yields operations that each fit a transaction. One for a single series always does."""
         every = self._twin.private_series
@@ -134,6 +147,7 @@ class NamedSeries:
         for name in names:
             record = self.records[name].encode(bytes(16)) if name in self.records else b""
             more = 160 + self._authors * (75 + 25 * name.count("/")) + len(record) // 4
+            more += LEGS_WORK_MAX * (looks_back and not (record and self.records[name].current))
             more += 4 * len(name)  # which keeps a transaction within the least limit on its bytes
             if part and (work + more > self._work_max or len(part) == SERIES_MAX):
                 yield Costed(build(self._twin.id, part), work)

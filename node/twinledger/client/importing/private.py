@@ -30,9 +30,8 @@ from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
-from twinledger.twins.content.rights import holders_of
 from twinledger.twins.fleets import fleet_name
-from twinledger.twins.private.collections import EVERY_MEMBER, collection_id
+from twinledger.twins.private.collections import collection_id, named_holders
 from twinledger.twins.private.defaults import decode_private_models, private_models_key
 
 _LISTED_MAX: Final = 8
@@ -166,7 +165,7 @@ class PrivatePlan:
             sorter.notes if len(self._comparison.warnings) < _LISTED_MAX else ()
         )
         for it in sorter.parcels():
-            self._counts[it.binding.readers, it.binding.keep_days] += sum(
+            self._counts[it.binding.standing_readers, it.binding.keep_days] += sum(
                 len(run.sources) for run in it.runs
             )
         return [*sorter.refused]
@@ -195,7 +194,7 @@ class PrivatePlan:
         if not (binder.failures or new):
             await binder.try_out()
         comparison.stop = comparison.stop or next(iter(binder.failures.values()), None)
-        readers = {it for each in self._needed.values() for it in each.readers} - {EVERY_MEMBER}
-        if unknown := sorted(holders_of(readers).difference(members)):
+        readers = {it for each in self._needed.values() for it in each.readers}
+        if unknown := sorted(named_holders(readers).difference(members)):
             step = "Name other readers with --for. Nothing was recorded."
             comparison.stop = LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.durations import keep_days
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.content.rights import holders_of, read_readers
-from twinledger.twins.private.collections import EVERY_MEMBER
+from twinledger.twins.content.rights import read_readers
+from twinledger.twins.private.collections import EVERY_MEMBER, is_custodian, named_holders
 
 Keep: TypeAlias = str | timedelta
 """A retention: `30d`, `8w`, `6mo`, `10y`, `forever`, or a timedelta."""
@@ -34,7 +34,8 @@ class Privacy(NamedTuple):
         if isinstance(readers, str):
             raise LedgerError(Code.BAD_REQUEST, f"readers is a list, such as [{readers!r}]")
         named = set(readers or ())
-        read_readers(sorted(named - {EVERY_MEMBER}))
+        read_readers(sorted(it for it in named if it != EVERY_MEMBER and not is_custodian(it)))
+        named_holders(named)
         return cls(tuple(sorted(named)), None if keep is None else keep_days(keep), copies)
 
     @property
@@ -50,11 +51,15 @@ class Privacy(NamedTuple):
     def completed(
         self, owner: str, own: str = "", subjects: Collection[str] = ()
     ) -> tuple[str, ...]:
-        """Returns the readers with the owner, and the `own` member unless they name the writer."""
+        """Returns the readers with the owner, and the `own` member unless they name the writer.
+
+        Nor is that added beside `custodian`, or a carrier would get its rivals' legs.
+        """
         readers = set(self.readers or ())
-        if own and readers.isdisjoint([EVERY_MEMBER, *subjects]):
+        is_named = any(it in (EVERY_MEMBER, *subjects) or is_custodian(it) for it in readers)
+        if own and not is_named:
             readers.add(f"member:{own}")
-        if owner not in holders_of(readers - {EVERY_MEMBER}):
+        if owner not in named_holders(readers):
             readers.add(f"member:{owner}")
         return tuple(sorted(readers))
 

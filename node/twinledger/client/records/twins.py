@@ -179,7 +179,7 @@ def private_series_from_message(message: twin_service_pb2.PrivateSeriesRecord) -
 
 def _binding(message: twin_service_pb2.PrivateSeriesRecord.Binding) -> SeriesBinding:
     fields: dict[str, Any] = {name: getattr(message, name) for name in SeriesBinding.__match_args__}
-    fields["readers"] = tuple(message.readers)
+    fields["readers"], fields["named"] = tuple(message.readers), tuple(message.named)
     fields["removed"] = tuple((each.reader, each.height) for each in message.removed)
     return SeriesBinding(**fields)
 

@@ -54,13 +54,19 @@ class Binding(NamedTuple):
     reopened_us: int
     model: str
     refusal: str
+    named: tuple[str, ...] = ()
+
+    @property
+    def standing_readers(self) -> tuple[str, ...]:
+        """Its readers as they were named."""
+        return self.named or self.readers
 
     @classmethod
     def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
         """Converts the message."""
         terms = it.owner, tuple(it.readers), it.keep_days
-        rest = {name: getattr(it, name) for name in cls._fields[5:]}
-        return cls(number, collection_id(*terms), *terms, **rest)
+        rest = {name: getattr(it, name) for name in cls._fields[5:-1]}
+        return cls(number, collection_id(*terms), *terms, **rest, named=tuple(it.named))
 
 
 @dataclass(frozen=True, slots=True, eq=False)

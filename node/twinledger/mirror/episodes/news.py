@@ -31,6 +31,7 @@ _RESHAPING: Final = frozenset(
     {
         *(EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED),
         *(EventKind.TWIN_RETIRED, EventKind.RELATED, EventKind.RULE_ENDED),
+        EventKind.TWIN_HANDED_OVER,
         *(EventKind.SERIES_BOUND, EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED),
     }
 )

@@ -28,6 +28,7 @@ TARGETS_MAX: Final = 32
 """The targets that one relationship may have had, and the parts of one property."""
 SOURCES_MAX: Final = 256
 PRUNED: Final = "the mirror lacks older blocks"
+EXPIRED: Final = "the readings have expired"
 _OTHER_UNIT: Final = Unreadable(State.FAILED, "a value cannot be converted to the rule's unit")
 
 
@@ -198,4 +199,4 @@ def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
             name = it.collection
             record = view.once(("collection", name), partial(find_collection, view.state, name))
             if record and record.day_bits and max(it.from_us, record.first_day * DAY_US) < to_us:
-                yield it.from_us, to_us, "the readings have expired"
+                yield it.from_us, to_us, EXPIRED

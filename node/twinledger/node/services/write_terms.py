@@ -208,6 +208,7 @@ class _Twin:
             terms.owner, terms.refusal = it.owner, self._refusal(guards, path)
             terms.model = model if model.startswith(CHECKED_PREFIX) else ""
             terms.readers.extend(it.readers)
+            terms.named.extend(it.named)
         return terms
 
     def _guards_of(self, binding: SeriesBinding) -> list[Guard]:

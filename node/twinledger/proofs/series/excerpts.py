@@ -94,7 +94,8 @@ def evident_refusal(leaf: Leaf, day: int, entry: SegmentEntry, it: SeriesBinding
     except LedgerError:
         return Code.BAD_SEGMENT.value
     height = entry.origin.height
-    is_late = 0 < it.ended < height and last_us >= it.to_us + SAMPLE_LEAD_US_MAX * entry.corrects
+    end_us = it.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else it.to_us
+    is_late = 0 < it.ended < height and last_us >= end_us
     if it.begun >= height or 0 < it.closed < height or first_us < it.from_us or is_late:
         return Code.SERIES_NOT_BOUND.value
     is_early = last_us > entry.origin.block_time_us + SAMPLE_LEAD_US_MAX

@@ -81,7 +81,7 @@ class Scope(NamedTuple):
         """Yields the span of each binding that can have samples in the period."""
         for number, it in enumerate(record.bindings):
             from_us = max(self.from_us, it.from_us)
-            to_us = min(self.to_us, it.to_us + SAMPLE_LEAD_US_MAX + 1)
+            to_us = min(self.to_us, it.reach_us + SAMPLE_LEAD_US_MAX + 1)
             if from_us < to_us:
                 slot = KeyParts(twin_number, record.number, number).key
                 yield Span(number, slot, it, from_us, to_us)

@@ -49,6 +49,10 @@ def member_of_reader(reader: str) -> MemberName:
     subject = Subject.parse(reader)
     if subject.identity is not None:
         return member_of(subject.identity)
+    if subject.of_custodian:
+        step = "Name the member, and share it with the next one after a hand-over."
+        detail = f"only a series can have the reader {reader}, and no value or file"
+        raise LedgerError(Code.BAD_READERS, detail, next_step=step)
     if subject.member is None:
         raise LedgerError(Code.BAD_READERS, f"{reader} is neither a member nor an identity")
     return subject.member

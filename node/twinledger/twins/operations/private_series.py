@@ -25,18 +25,24 @@ from twinledger.twins import fleets, tallies
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import origin_of, store_update
-from twinledger.twins.content.rights import holders_of
 from twinledger.twins.models import load_model, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
-from twinledger.twins.private import bindings, changing, contracts, defaults
+from twinledger.twins.private import bindings, changing, contracts, defaults, legs
 from twinledger.twins.private.bindings import PrivateSeries, PrivateTwin, SeriesBinding
-from twinledger.twins.private.collections import EVERY_MEMBER, Change, Collection
+from twinledger.twins.private.collections import (
+    EVERY_MEMBER,
+    Change,
+    Collection,
+    is_custodian,
+    named_holders,
+)
 from twinledger.twins.private.keys import BINDING_END, SERIES_END
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules, require_parties
 from twinledger.twins.rules.definitions import Terms
+from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.twins.rules.records import version_key
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.twins.state_keys import series_key, series_leaf_key
@@ -79,7 +85,7 @@ def _check_readers(readers: Sequence[str], keep_days: int = 0) -> None:
     if not 1 <= len(readers) <= READERS_MAX or not _ascends(readers):
         detail = f"a list of readers has 1 to {READERS_MAX}, strictly ascending"
         raise LedgerError(Code.BAD_READERS, detail)
-    _named_members(readers)
+    named_holders(readers)
     if keep_days > KEEP_DAYS_MAX:
         detail = f"samples are kept for at most {KEEP_DAYS_MAX:,} days, or for ever"
         raise LedgerError(Code.BAD_READERS, detail)
@@ -89,14 +95,10 @@ def _ascends(texts: Iterable[str]) -> bool:
     return all(first < second for first, second in pairwise(texts))
 
 
-def _named_members(readers: Iterable[str]) -> frozenset[MemberName]:
-    return holders_of([each for each in readers if each != EVERY_MEMBER])
-
-
 def _require_members(
     state: StateView, readers: Iterable[str], owner: str, context: Context
 ) -> None:
-    members = _named_members(readers)
+    members = named_holders(readers)
     if owner not in members:
         raise LedgerError(Code.BAD_READERS, "one of the readers must be of the owner's member")
     for member in sorted(members):
@@ -221,18 +223,17 @@ def bind(state: StateDraft, message: BindSeries, context: Context) -> Event:
     """
     twin = load_active_twin(state, TwinId(message.twin_id))
     edit = _Edit(state, twin, message, context)
-    collection = Collection(twin.owner, tuple(message.readers), message.keep_days)
-    wanted = (collection.readers, collection.keep_days)
+    wanted = (tuple(message.readers), message.keep_days)
     changed = [
         name
         for name, series in edit.before.items()
-        if not (series and (it := series.current) and (it.readers, it.keep_days) == wanted)
+        if not (series and (it := series.current) and (it.standing_readers, it.keep_days) == wanted)
     ]
     default = defaults.charged_default(state, twin, context.budget)
     if not context.rebuilding:
         _check_named(edit, message)
     if changed:
-        _add_bindings(edit, changed, collection, reopens=message.reopens)
+        _add_bindings(edit, changed, message)
         if not context.rebuilding:  # afterwards, because the rights depend on the room that is left
             _check_changed(edit, changed, message, default)
     return store_update(state, twin, context, EventKind.SERIES_BOUND)
@@ -253,24 +254,24 @@ def _check_named(edit: _Edit, message: BindSeries) -> None:
     _require_members(edit.state, message.readers, edit.twin.owner, edit.context)
 
 
-def _add_bindings(
-    edit: _Edit, changed: list[str], collection: Collection, *, reopens: bool
-) -> None:
+def _add_bindings(edit: _Edit, changed: list[str], message: BindSeries) -> None:
     context, listed, has_ended = edit.context, [*edit.private.series], False
-    terms = (collection.owner, collection.readers, collection.keep_days)
+    terms, reopens = (edit.twin.owner, tuple(message.readers), message.keep_days), message.reopens
     for name in changed:
         series = edit.before[name]
         earlier = () if series is None else series.bindings
         has_ended |= not all(each.ended for each in earlier)
         kept = [changing.ended(each, context) for each in earlier]
         from_us = max([it.to_us for it in kept if not (reopens and it.erased)], default=0)
-        kept.append(SeriesBinding(*terms, from_us, CALENDAR_END_US, context.height))
-        edit.store(name, len(listed) if series is None else series.number, kept)
+        new = SeriesBinding(*terms, from_us, CALENDAR_END_US, context.height)
+        added = legs.legs_of(edit.state, edit.twin, new, context)
+        edit.store(name, len(listed) if series is None else series.number, [*kept, *added])
+        for each in added:
+            edit.use(Collection(each.owner, each.readers, each.keep_days))
         if series is None:
             listed.append(name)
     number = edit.private.number or changing.number_twin(edit.state, edit.twin.twin_id, context)
     edit.private = replace(edit.private, number=number, series=tuple(listed))
-    edit.use(collection)
     edit.finish(edit.private.collections if has_ended else (), erases=False)
 
 
@@ -314,7 +315,9 @@ def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
             kept = f"{current.keep_days:,} days" if current.keep_days else "ever"
             detail += f" is for {', '.join(current.readers)}, and kept for {kept}"
         raise LedgerError(Code.READERS_DIFFER, detail)
-    if len(series.bindings) >= min(_sold_count(series) + BINDINGS_MAX, BINDING_END):
+    after = bindings.find_private_series(edit.state, edit.twin.twin_id, name) or series
+    free = sum(bool(each.sold or each.handed_us) for each in series.bindings)
+    if len(after.bindings) > min(free + BINDINGS_MAX, BINDING_END):
         detail = (
             f"an owner may name the readers of {edit.part(name)} {BINDINGS_MAX} times, and all"
             f" its owners {BINDING_END} times"
@@ -407,9 +410,14 @@ def erase(state: StateDraft, message: EraseSeries, context: Context) -> Event:
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH,
-            SERIES_NOT_BOUND or SERIES_ERASED.
+            SERIES_NOT_BOUND, SERIES_ERASED or PARTY_MISSING.
     """
+    twin = load_twin(state, TwinId(message.twin_id))
+    protection = protection_of(state, twin, context, len(message.series))
     edit, owner, named = _begin_restricting(state, message, context)
+    if protection:
+        for path in map(series_leaf_key, message.series):
+            require_consent(state, protection.to_rewrite(path, "erases it"), context)
     height, changed = context.height, set[str]()
     for series in named:
         after = [*series.bindings]
@@ -433,19 +441,26 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
     has_room = edit.size_before - sold_size <= BYTES_MAX
     height, lost, changed = context.height, frozenset(message.readers), set[str]()
     for series in named:
-        after, losses = [*series.bindings], set[tuple[str, ...]]()
+        after, losses = [*series.bindings], set[tuple[tuple[str, ...], ...]]()
         most = min(_sold_count(series) + 2 * BINDINGS_MAX, BINDING_END)
         for position, it in enumerate(series.bindings):
-            if it.owner != owner or lost.isdisjoint(present := it.present_readers):
+            if it.owner != owner or not (own := [*legs.losses(it, lost)]):
                 continue
-            removed = (*it.removed, *[(each, height) for each in present if each in lost])
-            after[position] = replace(it, closed=it.closed or height, removed=removed)
+            named, gone = legs.unshared(it, lost)
+            after[position] = kept = replace(it, named=named)
             changed.add(it.collection)
-            losses.add(present)
-            if has_room and not it.closed and len(after) < (2 * BINDINGS_MAX if it.sold else most):
-                after += _successor(edit, it, after[position].present_readers)
+            losses.update(own)
+            if not gone:
+                continue
+            removed = (*it.removed, *[(each, height) for each in sorted(gone)])
+            after[position] = replace(kept, closed=it.closed or height, removed=removed)
+            room = 2 * BINDINGS_MAX if it.sold else most
+            if it.custodian and it.ended:  # or a box's old legs would take all the room
+                room = legs.BINDINGS_MAX * (position >= len(series.bindings) - legs.PAST_MAX)
+            if has_room and not it.closed and len(after) < room:
+                after += _successor(edit, kept, after[position].present_readers)
         if not context.rebuilding:
-            _check_losses(edit, series.name, owner, sorted(losses), lost)
+            _check_losses(edit, series.name, owner, sorted(losses))
         edit.store(series.name, series.number, after)
     return _end_restricting(edit, owner, changed, EventKind.SERIES_UNSHARED)
 
@@ -460,23 +475,23 @@ def _successor(edit: _Edit, it: SeriesBinding, readers: tuple[str, ...]) -> list
 
 
 def _check_losses(
-    edit: _Edit, name: str, owner: str, losses: list[tuple[str, ...]], lost: frozenset[str]
+    edit: _Edit, name: str, owner: str, losses: list[tuple[tuple[str, ...], ...]]
 ) -> None:
-    """Checks the removal of `lost` from each of these lists of readers."""
+    """Checks lists of readers, each given before and after the removal."""
     if not losses:
         raise LedgerError(Code.BAD_READERS, f"none of them is a reader of {edit.part(name)}")
     losers = set[str]()
     parties = {party for each in edit.readings.get(name, {}).values() for party in each}
-    for before in losses:
-        after = [each for each in before if each not in lost]
+    for before, after in losses:
         if EVERY_MEMBER in after:
             detail = f"{edit.part(name)} is or was for all members; remove the reader all too"
             raise LedgerError(Code.BAD_READERS, detail)
-        if owner not in _named_members(after):
+        if owner not in named_holders(after):
             detail = f"{edit.part(name)} must keep a reader of its owner; erase it instead"
             raise LedgerError(Code.BAD_READERS, detail)
-        gone = lost.intersection(before)
-        hit = parties if EVERY_MEMBER in gone else parties & _named_members(gone)
+        gone = {*before} - {*after}
+        is_wide = EVERY_MEMBER in gone or any(map(is_custodian, gone))
+        hit = parties if is_wide else parties & named_holders(gone)
         losers.update(each for each in hit - losers if contracts.loses_reader(each, before, after))
     edit.require_parties(name, losers.__contains__)
 

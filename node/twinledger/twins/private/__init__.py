@@ -6,5 +6,5 @@ The samples themselves are in files beside the chain (``segments``). The specifi
 Read in this order: ``keys`` (the numbers that stand for series), ``collections``, ``bindings``,
 ``days`` (segments and seals), ``terms`` (a twin's rights and model at an earlier height),
 ``defaults`` (private models), ``contracts`` (rules that read a series), ``notices``,
-``changing``.
+``changing``, ``legs`` (the reader `custodian`).
 """

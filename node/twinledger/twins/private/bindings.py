@@ -10,6 +10,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.canonical import CanonicalValue, MapForm, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
+from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.state import StateView, decode_leaf, split_leaf
 from twinledger.twins.access import READ_ALL
@@ -35,6 +36,8 @@ _TWIN_FORM: Final = MapForm(
     sold_size=int,
 )
 _BINDING_TYPES: Final[list[type]] = [str, list, int, int, int, int, int, int, list, int, int]
+_LEG_TYPES: Final[list[type]] = [*_BINDING_TYPES, list, str, int]
+_LEG_FIELDS: Final = ("named", "custodian", "handed_us")
 _LEAF_PREFIX: Final = "private/telemetry/"
 
 
@@ -54,6 +57,9 @@ class SeriesBinding:
         removed: Each reader who lost it, with the height.
         erased: The height that erased it.
         sold: The first height after it began at which the twin was transferred.
+        named: The readers as they were named, while one of them is `custodian`; else empty.
+        custodian: The member for which that reader stood; empty if it was not named.
+        handed_us: If a hand-over ended it: up to when it was taking samples by then; else 0.
     """
 
     owner: MemberName
@@ -67,6 +73,19 @@ class SeriesBinding:
     removed: tuple[tuple[str, int], ...] = ()
     erased: int = 0
     sold: int = 0
+    named: tuple[str, ...] = ()
+    custodian: str = ""
+    handed_us: int = 0
+
+    @property
+    def reach_us(self) -> int:
+        """The end of its samples, but for fast clocks. A hand-over can state an earlier `to_us`."""
+        return max(self.to_us, self.handed_us)
+
+    @property
+    def standing_readers(self) -> tuple[str, ...]:
+        """Its present readers as one would name them again."""
+        return self.named if self.named and not self.erased else self.present_readers
 
     @property
     def collection(self) -> str:
@@ -100,18 +119,24 @@ class SeriesBinding:
             return is_holder(readers, caller.member)
         return EVERY_MEMBER in readers or is_reader(readers, caller)
 
+    def to_json(self) -> Any:
+        """Returns its JSON form, which has the fields about custody only for a leg."""
+        return record_to_json(self, without=() if self.custodian else _LEG_FIELDS)
+
 
 def _binding_value(it: SeriesBinding) -> list[object]:
     period = [it.from_us, it.to_us, it.begun, it.ended, it.closed]
     ending = [[*map(list, it.removed)], it.erased, it.sold]
-    return [it.owner, [*it.readers], it.keep_days, *period, *ending]
+    leg = [[*it.named], it.custodian, it.handed_us] if it.custodian else []
+    return [it.owner, [*it.readers], it.keep_days, *period, *ending, *leg]
 
 
 def _read_binding(item: Any) -> SeriesBinding:
-    if type(item) is not list or list(map(type, item)) != _BINDING_TYPES:
+    if type(item) is not list or list(map(type, item)) not in (_BINDING_TYPES, _LEG_TYPES):
         raise LedgerError(Code.DATA_DAMAGED, "the record of a binding")
     fields = list(item)
     fields[1], fields[8] = tuple(map(str, item[1])), tuple(map(_read_removal, item[8]))
+    fields[11:12] = [tuple(map(str, named)) for named in item[11:12]]
     return SeriesBinding(*fields)
 
 

@@ -94,19 +94,23 @@ def note_in_collections(state: StateDraft, collections: Iterable[str], change: C
 def keep_terms(state: StateDraft, twin: TwinRecord, context: Context) -> None:
     """Keeps the terms of a twin with private series. Call it before they are changed."""
     if not context.rebuilding and tallies.private_bytes(state, twin.twin_id):
-        store_twin(state, twin.twin_id, _with_kept_terms(state, twin, context, 0), context)
+        store_twin(state, twin.twin_id, with_kept_terms(state, twin, context), context)
 
 
-def _with_kept_terms(
-    state: StateDraft, twin: TwinRecord, context: Context, more_work: int
+def with_kept_terms(
+    state: StateDraft, twin: TwinRecord, context: Context, *, rewrites_series: bool = False
 ) -> PrivateTwin:
+    """Does as `keep_terms`, but returns the twin's record for the caller to store."""
     own_key = bindings.private_twin_key(twin.twin_id)
     raw = state.get(own_key) or b""
     private = PrivateTwin.decode(raw)
     if context.rebuilding:
         return private
     work = _TERMS_WORK + len(raw) // BYTES_PER_WORK + COLLECTION_WORK * len(private.collections)
-    charge_capped(context, work + more_work)
+    if rewrites_series:
+        work += SERIES_WORK * tallies.private_count(state, twin.twin_id)
+        work += tallies.private_bytes(state, twin.twin_id) // BYTES_PER_WORK
+    charge_capped(context, work)
     note_in_collections(state, private.collections, Change(context.height, private.number, False))
     if private.changed != context.height:
         key = terms.former_terms_key(twin.twin_id, context.height)
@@ -128,8 +132,7 @@ def sell_series(
     twin_id = twin.twin_id
     if not (size := tallies.private_bytes(state, twin_id)):
         return
-    work = SERIES_WORK * tallies.private_count(state, twin_id) + size // BYTES_PER_WORK
-    private = _with_kept_terms(state, twin, context, work)
+    private = with_kept_terms(state, twin, context, rewrites_series=True)
     origin, height = origin_of(context, observed_at_us), context.height
     _require_room(twin_id, len(private.series), SOLD_SERIES_MAX, "private series")
     _require_room(twin_id, size, SOLD_BYTES_MAX, "bytes that name readers")

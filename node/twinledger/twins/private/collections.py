@@ -13,6 +13,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView, decode_leaf, split_leaf
+from twinledger.twins.access_rules import CUSTODIAN, Subject
 from twinledger.twins.content.rights import member_of_reader
 
 COLLECTIONS: Final[bytes] = b"collection/"
@@ -31,14 +32,21 @@ def collection_id(owner: str, readers: Iterable[str], keep_days: int) -> str:
     return domains.domain_hash(domains.COLLECTION, terms)[:16].hex()
 
 
+def is_custodian(reader: str) -> bool:
+    """Returns whether a reader stands for whoever has the twin. No collection has such a one."""
+    return reader.partition(":")[0] == CUSTODIAN
+
+
 def is_holder(readers: Iterable[str], member: str) -> bool:
     """Returns whether a member has one of these readers. It may have left the consortium."""
-    return any(each == EVERY_MEMBER or member_of_reader(each) == member for each in readers)
+    fixed = (each for each in readers if not is_custodian(each))
+    return any(each == EVERY_MEMBER or member_of_reader(each) == member for each in fixed)
 
 
 def named_holders(readers: Iterable[str]) -> set[MemberName]:
-    """Returns the members of the readers other than `EVERY_MEMBER`."""
-    return {member_of_reader(each) for each in readers if each != EVERY_MEMBER}
+    """Returns the members that readers name; raises BAD_SUBJECT or BAD_READERS for no reader."""
+    subjects = (Subject.parse(each) for each in readers if each != EVERY_MEMBER)
+    return {member_of_reader(each.text) for each in subjects if not each.of_custodian}
 
 
 def first_kept_day(keep_days: int, time_us: int) -> int:

@@ -6,8 +6,9 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import TypeAlias
 
 from twinledger.ledger.state import StateView
+from twinledger.twins.access_rules import CUSTODIAN
 from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.private.collections import EVERY_MEMBER, is_holder
+from twinledger.twins.private.collections import EVERY_MEMBER, is_custodian, is_holder
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
 from twinledger.twins.rules.deciding import leaf_keys
@@ -59,7 +60,13 @@ def loses_reader(member: str, before: Iterable[str], after: Collection[str]) -> 
     """Returns whether an identity of a member may be a reader before a change, and not after it."""
     if EVERY_MEMBER in after or f"member:{member}" in after:
         return False
-    return is_holder([each for each in before if each not in after], member)
+    missing = [each for each in before if each not in after]
+    return is_holder(missing, member) if CUSTODIAN in after else _may_hold(missing, member)
+
+
+def _may_hold(readers: Sequence[str], member: str) -> bool:
+    """Any member can become the custodian."""
+    return any(map(is_custodian, readers)) or is_holder(readers, member)
 
 
 def must_agree(
@@ -70,6 +77,6 @@ def must_agree(
         return True
     latest = series.latest
     removed = dict(latest.removed)
-    before = [each for each in latest.readers if each not in removed]
+    before = latest.named or [each for each in latest.readers if each not in removed]
     is_shorter = keep_days > 0 and not 0 < latest.keep_days <= keep_days
-    return loses_reader(party, before, readers) or (is_shorter and is_holder(before, party))
+    return loses_reader(party, before, readers) or (is_shorter and _may_hold(before, party))

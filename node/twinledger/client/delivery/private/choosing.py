@@ -45,7 +45,7 @@ class Chooser(NamedTuple):
         if asked.keep_days not in (None, binding.keep_days):
             return False
         forms = asked.completed(owner), asked.completed(owner, self.member, self.subjects)
-        return not asked.readers or binding.readers in forms
+        return not asked.readers or binding.standing_readers in forms
 
     def mismatch(self, terms: SeriesTerms) -> Fault | None:
         """Returns READERS_DIFFER if the series has bindings, and the writer names none of them."""
@@ -63,7 +63,7 @@ class Chooser(NamedTuple):
                 text += " The series becomes private only with a new sample that names readers."
             return [Finding("STAYS_PUBLIC", text, twin=twin_id)]
         if latest and latest.owner and not latest.erased and not self.names(latest):
-            text = f"{subject} stays for {audience(latest.readers, latest.keep_days)}."
+            text = f"{subject} stays for {audience(latest.standing_readers, latest.keep_days)}."
             text += " Recording its samples again does not change that."
             return [Finding(Code.READERS_DIFFER, text, twin=twin_id)]
         return []
@@ -129,6 +129,5 @@ def _with_readers(new: Binding, readers: tuple[str, ...], keep_days: int) -> Bin
 
 def _differs(binding: Binding) -> Fault:
     advice = "Name these or no readers, or have the owner change them (docs/private-series.md)."
-    return Fault(
-        Code.READERS_DIFFER, f" is for {audience(binding.readers, binding.keep_days)}", advice
-    )
+    text = f" is for {audience(binding.standing_readers, binding.keep_days)}"
+    return Fault(Code.READERS_DIFFER, text, advice)

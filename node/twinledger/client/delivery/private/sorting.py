@@ -195,9 +195,8 @@ class Sorter:
         borders_us = sorted({ahead_us, *(end for it in spans for end in (it.start, it.stop))})
         latest = planned.latest
         if latest and not (mismatch or latest.closed or latest.refusal or chooser.names(latest)):
-            text = (
-                f"{twin_id}'s {terms.name} is now for {audience(latest.readers, latest.keep_days)}."
-            )
+            readers = audience(latest.standing_readers, latest.keep_days)
+            text = f"{twin_id}'s {terms.name} is now for {readers}."
             text += " That counts, and not what you named."
             self.notes.append(Finding(Code.READERS_DIFFER, text, Weight.NOTE, twin=twin_id))
         self._periods[terms] = borders_us, [*map(period, [-1, *borders_us])]

@@ -18,6 +18,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, Subject
 from twinledger.twins.content.rights import member_of_reader
+from twinledger.twins.private.collections import is_custodian
 
 _CODE: Final = "READER_LEFT_OUT"
 _SECONDS_MAX: Final = 2.0
@@ -39,7 +40,7 @@ async def left_out(
         (each.twin_id, f"telemetry/{each.series[0]}", reader)
         for each in (it.bind_series for it in operations if it.bind_series.series)
         for reader in each.readers
-        if reader not in (f"member:{member}", "all")
+        if reader not in (f"member:{member}", "all") and not is_custodian(reader)
     ]
     if not named:
         return []

@@ -127,7 +127,8 @@ class _Reading:
         """Returns a series' latest sample, private or public, or the reason why it is unknown."""
         hint, sample = hints.get(record.name, (pb.LatestOfSeries(), None))
         try:
-            self._require_readable(record, hint, record.latest.from_us, is_public=False)
+            since_us = max(record.latest.from_us, *(it.handed_us for it in record.bindings))
+            self._require_readable(record, hint, since_us, is_public=False)
             if sample is None:
                 sample = await self._from_claims(record, hint.before_us)
             time_us, is_public = -1 if sample.time_us is None else sample.time_us, False
@@ -147,7 +148,7 @@ class _Reading:
         """Raises if a period that cannot be read may have a later sample."""
         name, now_us = f"{record.name} of {self.twin.id}", self.calls.session.time.now_us
         for number, it in reversed([*enumerate(record.bindings)]):
-            if it.to_us <= time_us and it is not record.latest:
+            if it.reach_us <= time_us and it is not record.latest:
                 continue
             is_later = is_public or it.from_us > time_us
             has_expired = 0 <= time_us < first_kept_day(it.keep_days, now_us) * DAY_US

@@ -113,7 +113,7 @@ def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     usual = "As already set" if twin.private_series else "Every member, unless its model is private"
     current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
     known = {
-        Privacy(it.present_readers, it.keep_days): words.key(key)
+        Privacy(it.standing_readers, it.keep_days): words.key(key)
         for key, it in current
         if not (it.erased or it.sold)
     }

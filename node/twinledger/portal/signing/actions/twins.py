@@ -188,9 +188,8 @@ def record(
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         if write := await private(ledger):
             outlook = await write.check(given[write.terms.name], dry_run=True)
-            texts = (
-                f"Private, for {audience(it.readers, it.keep_days)}." for it in outlook.bindings
-            )
+            lists = (audience(it.standing_readers, it.keep_days) for it in outlook.bindings)
+            texts = (f"Private, for {each}." for each in dict.fromkeys(lists))
             warn(Finding(Code.SERIES_IS_PRIVATE, it, Weight.NOTE, twin=twin_id) for it in texts)
             return outlook.operations
         return [await public(ledger)]

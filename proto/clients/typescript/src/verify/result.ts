@@ -376,6 +376,11 @@ export interface SeriesBinding {
   readonly removed: readonly [reader: string, height: bigint][];
   readonly erased: bigint;
   readonly sold: bigint;
+  /** Only in a leg of custody: the readers as they were named, and who `custodian` stood for. */
+  readonly named?: readonly string[];
+  readonly custodian?: string;
+  /** If a hand-over ended it: up to when it was taking samples by then. */
+  readonly handedUs?: bigint;
 }
 
 /** A private value, or the description of a file, that matches the proven commitment. */

@@ -26,7 +26,7 @@ _NAMED_MAX: Final = 10
 
 def overlaps(binding: SeriesBinding, period: Period) -> bool:
     """Returns whether a binding has a part of a period."""
-    return max(binding.from_us, period.from_us) < min(binding.to_us, period.to_us)
+    return max(binding.from_us, period.from_us) < min(binding.reach_us, period.to_us)
 
 
 def of_series(view: View, series: Bound, period: Period) -> tuple[Gap, ...]:
@@ -63,7 +63,7 @@ def _by_terms(
         return "", None
     from_us = max(binding.from_us, record.first_day * DAY_US)
     end_us = (record.first_day + record.day_bits.bit_length()) * DAY_US
-    to_us = min(binding.to_us + SAMPLE_LEAD_US_MAX + 1, end_us)  # a clock may have been fast
+    to_us = min(binding.reach_us + SAMPLE_LEAD_US_MAX + 1, end_us)  # a clock may have been fast
     if needs_extra(view, [binding]):
         lacking = Gap(GapKind.MISSING, from_us, to_us, code=Code.MISSING_EXTRA.value)
         return "", _within(lacking, period)
@@ -132,7 +132,7 @@ def _kept_from_us(view: View, binding: SeriesBinding) -> int:
 def _is_open(view: View, binding: SeriesBinding, period: Period) -> bool:
     """Returns whether a binding can have samples in a period that have not expired."""
     from_us = max(binding.from_us, period.from_us, _kept_from_us(view, binding))
-    return from_us < min(binding.to_us + SAMPLE_LEAD_US_MAX, period.to_us)
+    return from_us < min(binding.reach_us + SAMPLE_LEAD_US_MAX, period.to_us)
 
 
 def is_closed(view: View, series: Bound, period: Period) -> bool:

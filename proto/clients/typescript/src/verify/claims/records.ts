@@ -43,7 +43,7 @@ export const STATE_PREFIXES: readonly string[] = `
   correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/ fan-out/ relationship-types/
   approvals open-approvals/ approval/ private-twin/ private-twins twin-number/ private-models/
   collection/ collection-change/ collection-day/ former-terms/ former-fleet/ unseen/ skipped/
-  custody/ custody-entry/`
+  custody/ custody-entry/ released/`
   .trim()
   .split(/\s+/);
 export const TWIN_TREE_PREFIXES = [
@@ -118,8 +118,8 @@ const content = record("content", {
 const privateSeries = record("private series", {
   number: int,
   bindings: list((it): SeriesBinding => {
-    const [owner, readers, keep, from, to, begun, ended, closed, removed, erased, sold] =
-      tuple(11)(it);
+    const [owner, readers, keep, from, to, begun, ended, closed, removed, erased, sold, ...leg] =
+      tuple(Array.isArray(it) && it.length > 11 ? 14 : 11)(it);
     return {
       owner: str(owner),
       readers: list(str)(readers),
@@ -132,6 +132,9 @@ const privateSeries = record("private series", {
       removed: list(tuple(2))(removed).map(([reader, height]) => [str(reader), int(height)]),
       erased: int(erased),
       sold: int(sold),
+      ...(leg.length
+        ? { named: list(str)(leg[0]), custodian: str(leg[1]), handedUs: int(leg[2]) }
+        : {}),
     };
   }),
 });

@@ -27,7 +27,12 @@ import type { Gap, SealWord } from "./result.js";
 
 export const DAY_US = 24n * HOUR_US;
 /** How far a sample's time may lie after that of its block. */
-export const LEAD_US = 600_000_000n;
+const LEAD_US = 600_000_000n;
+
+/** Returns the last time of a binding's samples. A hand-over can state an earlier `toUs`. */
+export function lastUs({ toUs, handedUs = 0n }: SeriesBinding): bigint {
+  return (handedUs > toUs ? handedUs : toUs) + LEAD_US;
+}
 export const HOURS = Array.from({ length: 24 }, (_, hour) => BigInt(hour));
 /** The refusals that need a twin's terms, which no proof shows. */
 const MAKERS_CODES = ["TWIN_RETIRED", "ACCESS_DENIED", "SIGN_OFF_MISSING", "MODEL_VIOLATION"];
@@ -115,7 +120,7 @@ export function evidentRefusal(
   const timesUs = timesOf(leaf, corrects);
   if (!timesUs.length || !areInHour(timesUs, day, leaf.key)) return "BAD_SEGMENT";
   const precedes = (height: bigint) => height > 0 && height < origin.height;
-  const endUs = binding.toUs + (corrects ? LEAD_US : 0n);
+  const endUs = corrects ? lastUs(binding) : binding.toUs;
   const isOutside = (us: bigint) => us < binding.fromUs || (precedes(binding.ended) && us >= endUs);
   if (!precedes(binding.begun) || precedes(binding.closed) || timesUs.some(isOutside)) {
     return "SERIES_NOT_BOUND";

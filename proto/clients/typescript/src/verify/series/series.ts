@@ -5,7 +5,7 @@ import { errorsAs } from "../../core/errors.js";
 import type { ClaimOf, DayProof } from "../bundle.js";
 import { HOUR_US, parsePeriod, readTotals } from "../claims/totals.js";
 import type { Checkpoint, Totals } from "../result.js";
-import { DAY_US, DayContent, gap, keysOf, LEAD_US, periodOf, type Span, sumsUp } from "./days.js";
+import { DAY_US, DayContent, gap, keysOf, lastUs, periodOf, type Span, sumsUp } from "./days.js";
 import { need, Records } from "./records.js";
 import type { CheckedSeries, Gap } from "./result.js";
 import { runs, Tally } from "./tally.js";
@@ -56,7 +56,7 @@ export function checkSeries(claim: SeriesClaim, head: Checkpoint): CheckedSeries
 function disclosedSpans(claim: SeriesClaim, { slots }: Records, gaps: Gap[]): Span[] {
   const [spans, withheld]: [Span[], number[]] = [[], []];
   for (const slot of slots) {
-    const [startUs, endUs] = [slot.binding.fromUs, slot.binding.toUs + LEAD_US + 1n];
+    const [startUs, endUs] = [slot.binding.fromUs, lastUs(slot.binding) + 1n];
     const fromUs = startUs > claim.fromUs ? startUs : claim.fromUs;
     const span = { ...slot, fromUs, toUs: endUs < claim.toUs ? endUs : claim.toUs };
     if (span.fromUs >= span.toUs) continue;

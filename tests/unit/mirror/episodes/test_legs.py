@@ -1,0 +1,85 @@
+"""Alarms of a private series whose readers follow its twin's custody."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.execution.legs import FOLLOWING, handing
+from tests.support.execution.protocol_3 import slots
+from tests.support.mirror.episodes import Watched, at
+from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.alarms.access import sees_private
+
+
+class Carried(Watched):
+    """The mirror of `who`. The maker carries the utility's box."""
+
+    def __init__(self, folder, who):
+        super().__init__(folder / "mirror.sqlite", folder / "own", is_private=True, who=who)
+        self.run(op.bind_series("box", ["heat"], FOLLOWING))
+        self.adopt()
+
+    def hand(self, receiver, minutes):
+        operation, by = handing(self.chain, receiver, at(minutes), "box")
+        self.run(operation, by=by)
+        self.settle()
+
+    def log(self, samples):
+        """Sends each sample to the binding that takes its time."""
+        for minutes, value in samples:
+            every = slots(self.chain, "box", "heat").items()
+            (slot,) = (key for key, it in every if it.from_us <= at(minutes) < it.to_us)
+            self.files.record({slot: [(at(minutes), value)]})
+        self.settle()
+
+    def seen(self, reader):
+        """The start in minutes and the peak of each open alarm that a reader gets."""
+        alarms = self.alarms()
+        with self.view(reader.identity) as view:
+            shown = [each for each in alarms if sees_private(view, each)]
+        return [((it.start_us - at(0)) // MINUTE_US, it.peak) for it in shown]
+
+
+ACROSS = [(40, 5.0), (50, 20.0), (60, 9.0), (75, 10.0), (85, 9.0), (90, 30.0), (110, 5.0)]
+WITHIN = [(40, 5.0), (60, 5.0), (65, 9.0), (80, 5.0), (85, 5.0), (90, 5.0)]
+BRIEF = [(40, 5.0), (60, 5.0), (85, 9.0), (90, 5.0), (110, 5.0)]
+
+
+@pytest.mark.parametrize("is_live", [True, False])
+@pytest.mark.parametrize(
+    ("samples", "who", "reader", "alarms"),
+    [
+        (ACROSS, UTILITY, UTILITY, [(50, 30.0)]),
+        (ACROSS, UTILITY, MAKER, []),
+        (ACROSS, MAKER, MAKER, [(60, 10.0)]),
+        (WITHIN, UTILITY, MAKER, [(65, 9.0)]),
+        (BRIEF, MAKER, MAKER, []),
+    ],
+)
+def test_the_owner_sees_one_excursion_and_a_carrier_only_its_own_part(
+    tmp_path, samples, who, reader, alarms, is_live
+):
+    """The maker has the box from minute 60 to 90."""
+    with closing(Carried(tmp_path, who)) as it:
+        for receiver, since, until in (("maker", 0, 60), ("utility", 60, 90)):
+            it.log([each for each in samples if is_live and since <= each[0] < until])
+            it.hand(receiver, until)
+        it.log([each for each in samples if not is_live or each[0] >= 90])
+        assert it.seen(reader) == alarms
+
+
+def test_a_carrier_sees_its_total_over_two_legs_and_nothing_from_after_a_stated_time(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.adopt(
+            "when telemetry.heat > 8 for 30m in total then raise sum(telemetry.heat)", 1, "sum"
+        )
+        it.hand("maker", 60)
+        it.log([(60, 9.0), (80, 9.5), (95, 40.0)])
+        it.hand("utility", 85)
+        assert it.seen(MAKER) == [(60, 9.5)]
+        it.log([(100, 30.0)])
+        it.hand("maker", 110)
+        it.log([(110, 11.0), (130, 5.0)])
+        assert sorted(it.seen(MAKER)) == [(60, 9.5), (60, 11.0), (110, 11.0)]
