@@ -426,7 +426,9 @@ def answering_no_seal(chain: Chain) -> list[Operation]:
 
 
 def accepting_without_granting(chain: Chain) -> bytes:
-    return upgraded(chain, 3).sign(*adopted(definition("writes without a grant derive x = 1")))
+    add, accept = adopted(definition("writes without a grant derive x = 1"))
+    assert upgraded(chain, 3).submit(add).committed
+    return chain.sign(accept)
 
 
 def erasing_again(chain: Chain) -> list[Operation]:
