@@ -146,6 +146,39 @@ def test_a_printed_label_still_leads_to_the_same_values(site: Site):
         assert request("GET", withdrawn).status_code == 404
 
 
+def test_a_printed_label_outlives_a_sale(release, tmp_path: Path):
+    (port,) = free_ports(1)
+    with program(release, tmp_path) as old, program(ROOT, tmp_path) as new:
+        try:
+            old.run("devnet up --nodes 2 --dir D --detach --no-mirror")
+            old.run("twin create pack-7 --model Pack soh=83 cost=4100")
+            with old.mirror("--dir public") as url:
+                until_served(f"{url}/api/v1/twins/pack-7")
+                old.run(f"""
+                    publish address --listen 127.0.0.1:{port} --dir public --yes
+                    publish add Pack --values soh --dir public --yes
+                    twin qr --model Pack --out labels.csv --dir public
+                    access transfer pack-7 maintenance --also-sign D/keys/maintenance.admin.key
+                """)
+            with (tmp_path / "labels.csv").open(encoding="utf-8-sig") as file:
+                (address,) = [row["address"] for row in csv.DictReader(file)]
+
+            def shows(*keys: str) -> bool:
+                try:
+                    values = request("GET", f"{address}.json").json().get("values")
+                except requests.ConnectionError:
+                    return False
+                return values is not None and [each["key"] for each in values] == [*keys]
+
+            new.run("devnet restart utility-1 --dir D")
+            with new.mirror("--dir public"):
+                until(shows, "the page without values")
+                new.run("publish labels Pack --values cost --yes --as maintenance/admin")
+                until(lambda: shows("reported/cost"), "the buyer's choice")
+        finally:
+            take_down(tmp_path / "D")
+
+
 def test_an_import_goes_on_with_the_releases_journal_and_mapping(site: Site):
     table, lines = site.folder / "logger.csv", ["Zeit;flow", "13.03.2026 08:50;4,5"]
     table.write_text("\n".join(lines))

@@ -39,8 +39,8 @@ _PARTS_MAX: Final = 5
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
 LABEL_STAYS: Final = (
-    "A printed label keeps working after a sale. It shows only what the new owner chooses, with"
-    " `publish labels`."
+    "A printed label keeps working after a sale. It shows only what the new owner chooses"
+    " (docs/publishing.md)."
 )
 _STILL_STORED: Final = (
     "access rules hide nothing from a member that runs a node. Its disk holds every public value, "

@@ -14,6 +14,7 @@ from itertools import groupby
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.portal.public.content import Blank, PublicPart, PublicValue, Status
@@ -120,9 +121,9 @@ def render_blank(blank: Blank) -> str:
     footer = _element(
         "footer.note",
         "Is it yours? An admin of your company chooses what this page shows: with ",
-        _element("code", "twinledger publish labels"),
+        _element("code", Step.PUBLISH_LABELS.command()),
         " if another company printed the label, and otherwise with ",
-        _element("code", "twinledger publish add"),
+        _element("code", Step.PUBLISH.command()),
         ".",
     )
     return _whole(name, header, _take_over(blank.twin_id), footer, end=_script(_TAKE_OVER))
