@@ -12,7 +12,8 @@ _TOKENS: Final = re.compile(
     r"""(?P<constant>b?"(?:[^"\\]|\\.)*"?|(?<![\w.-])(?:-?\d[\w.]*|true\b|false\b|null\b))
     |`[^`]*`?
     |(?P<keyword>^\ *(?:rule|for\ (?:model|twin)|require|derive|when|at\ most\ once\ in|then
-        |set|send|create|raise|edition|follows\ the\ twin|ends\ only\ with)\b
+        |set|send|create|raise|edition|follows\ the\ twin|ends\ only\ with
+        |protects|writes\ without\ a\ grant)\b
         |(?<=\ )(?:and\ subtypes$|(?:on\ each|on|within|related\ by|with|for)(?=\ )))""",
     re.VERBOSE,
 )

@@ -445,6 +445,8 @@ def _add_rule(message: rule_pb2.AddRule) -> Actions:
     scope += " and its subtypes" if rule.second.subtypes else ""
     scope += ", which follows its twins" if rule.second.follows else ""
     scope += f", which ends only with {names(rule.second.parties)}" if rule.second.parties else ""
+    scope += f", which protects its {names(rule.second.protects)}" if rule.second.protects else ""
+    scope += ", which writes without a grant" * rule.second.writes_without_grant
     scope += f", offered to {names(message.offered_to)}" if message.offered_to else ""
     return [(Verb.ADD, f"version {message.version} of the rule {name(rule.name)} for {scope}")]
 

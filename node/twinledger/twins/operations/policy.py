@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from twinledger.consortium.members import load_consortium
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.storing import is_released
+from twinledger.consortium.storing import is_released, is_removed
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -285,11 +285,24 @@ def _administered(
     if is_repair and not context.rebuilding:
         guard.require_at(Permission.ADMINISTER, path)
         for each in guard.access.sign_offs(Permission.ADMINISTER, path):
-            guard.require_signed(without_released(state, each))
+            _require_remaining(state, guard, each)
         guard.require_version(operation.expected_version, path)
     else:
         guard.require(Permission.ADMINISTER, (path,), operation.expected_version)
     return guard, policy
+
+
+def _require_remaining(state: StateView, guard: Guard, sign_off: SignOff) -> None:
+    """Raises SIGN_OFF_MISSING for a change of sign-offs, and says if only a vote can help."""
+    needed = without_released(state, sign_off)
+    try:
+        guard.require_signed(needed)
+    except LedgerError as error:
+        gone = [it for it in map(_member_in, needed.parties) if is_removed(state, MemberName(it))]
+        if len(needed.parties) - len(gone) >= needed.required or not guard.shows_twin(needed.path):
+            raise
+        vote = "a vote under protocol 3 must release its sign-offs (docs/operations/governance.md)"
+        raise LedgerError(error.code, f"{error.detail}. {gone[0]} was removed, so {vote}") from None
 
 
 def without_released(state: StateView, sign_off: SignOff) -> SignOff:
@@ -311,7 +324,7 @@ def _require_existing_sign_off(
     """Requires the signatures of an existing sign-off, or a party could simply remove it."""
     old = policy.sign_off(path)
     if old is not None and not guard.rebuilding:
-        guard.require_signed(without_released(state, old))
+        _require_remaining(state, guard, old)
 
 
 def _bounded(twin_id: TwinId, policy: Policy, limits: Limits) -> Policy:

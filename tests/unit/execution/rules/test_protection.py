@@ -21,14 +21,18 @@ from tests.support.execution.transactions import passing, proposing
 from tests.support.lengths import seeds
 from tests.support.reference.comparison import Both, append
 from twinledger.client import operations as op
+from twinledger.client.plans.consequences.rule_rights import lacking
 from twinledger.consortium.governance.changes import ReleaseSignOffs, RemoveMember
 from twinledger.consortium.identities import find_identity
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
+from twinledger.node.services.before_protocol_3 import check_rule_record
 from twinledger.queries.approval_parties import needed_parties
 from twinledger.rule_text import InvalidRule, check_rule, parse_rule
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.fleets import load_access
+from twinledger.twins.reading import load_twin
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.state_kinds import kind_of
@@ -230,9 +234,30 @@ def test_the_check_names_a_limit_that_one_side_could_still_change():
     assert any("can still change reported.box.limit" in it.message for it in checked.warnings)
 
 
-def without_gone(chain, *earlier):
-    for each in earlier:
-        assert chain.submit(each).committed
+@pytest.mark.parametrize(
+    ("earlier", "lacks"),
+    [
+        (op.put_rule("pump", op.rule("everyone", [Permission.WRITE], effect=Effect.REVOKE)), []),
+        (sign_off(Permission.WRITE), [("reported/lab/quality", True)]),
+        (sign_off(Permission.ADMINISTER), [("reported/lab/quality", False)]),
+    ],
+)
+def test_a_client_warns_of_a_granted_write_only_if_a_sign_off_stops_it(earlier, lacks):
+    chain = after(earlier)
+    access = load_access(chain.state, load_twin(chain.state, "pump"), chain.now_us)
+    missing = lacking("maker/rule@1", definition(CONTRACT), "pump", {}, lambda _: access)
+    assert [(each.path, each.sign_off) for each in missing] == lacks
+
+
+def test_an_older_client_is_refused_the_records_that_it_would_misread():
+    chain = without_gone(bound(chain=three_members()))
+    chain.append(proposing(chain, ReleaseSignOffs("gone")))
+    for key in (b"rule-version/maker/rule@1", b"proposal/0000000003"):
+        with pytest.raises(LedgerError, match="protocol 3"):
+            check_rule_record(key, chain.state.get(key))
+
+
+def without_gone(chain):
     passing(chain, RemoveMember("gone"))
     return chain
 
@@ -248,6 +273,7 @@ def test_a_vote_lets_the_remaining_parties_lift_a_sign_off_and_nothing_more():
     assert chain.append(proposing(chain, ReleaseSignOffs("gone")))[0].outcome == "BAD_PROPOSAL"
     without_gone(chain)
     assert chain.outcome(lift, by=BOTH) == "SIGN_OFF_MISSING"
+    assert "gone was removed, so a vote" in detail(chain)
     assert chain.append(proposing(chain, ReleaseSignOffs("x")))[0].outcome == "MEMBER_NOT_FOUND"
     passing(chain, ReleaseSignOffs("gone"))
     assert chain.append(proposing(chain, ReleaseSignOffs("gone")))[0].outcome == "NO_CHANGE"

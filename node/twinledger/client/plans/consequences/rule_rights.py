@@ -202,8 +202,12 @@ def lacking(
             if (access := access_to(target)) is None:
                 continue
             allowed = all(access.decide(caller, permission, it).allowed for it in paths or [path])
-            if not allowed or any(access.sign_offs(permission, path)):
-                yield MissingRight(target, path, permission, sign_off=allowed)
+            is_signed = any(access.sign_offs(permission, path))
+            if is_signed or not allowed:
+                needs_no_grant = Need(name, permission, path) in implied_rights(definition)
+                yield MissingRight(
+                    target, path, permission, is_signed and (allowed or needs_no_grant)
+                )
             elif name and is_read and (maker := links[name, target]) != caller.member:
                 readers = (acting_identity(f"{each}/@") for each in (maker, *buyers))
                 if not any(access.decide(each, permission, path).allowed for each in readers):

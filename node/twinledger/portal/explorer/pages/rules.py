@@ -306,7 +306,7 @@ def _about(version: RuleVersion, subjects: _Subjects) -> None:
                 }
             )
         if version.protects:
-            elements.facts({"only its parties change": f"its {print_protected(version.protects)}"})
+            elements.facts({"protects": print_protected(version.protects)})
         with elements.fact("added on"):
             elements.link(words.moment(version.block_time_us), f"/blocks/{version.height}")
 

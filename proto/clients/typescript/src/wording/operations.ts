@@ -349,6 +349,8 @@ function addRule({ definition, version, offeredTo }: AddRule): Action[] {
   if (second?.subtypes) twins += " and its subtypes";
   if (second?.follows) twins += ", which follows its twins";
   if (second?.parties.length) twins += `, which ends only with ${names(second.parties)}`;
+  if (second?.protects.length) twins += `, which protects its ${names(second.protects)}`;
+  if (second?.writesWithoutGrant) twins += ", which writes without a grant";
   if (offeredTo.length > 0) twins += `, offered to ${names(offeredTo)}`;
   return [["add", `version ${version} of the rule ${name(rule)} for ${twins}`]];
 }

@@ -55,6 +55,8 @@ def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFirin
         "came with this twin": bound.followed,
         "follows it to a new owner": version.follows,
         f"ends only with {listing(version.parties or [''])}": version.parties,
+        f"protects its {listing(version.protects or [''])}": version.protects,
+        "writes without a grant": version.writes_without_grant,
     }
     if stated := [text for text, applies in terms.items() if applies]:
         elements.note("; ".join(stated))
