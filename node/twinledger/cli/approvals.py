@@ -1,12 +1,15 @@
 """`twinledger approval`: reads, answers and proves approvals. ``shell.asking`` asks for them."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
+from twinledger.cli.conditions import Inspection, inspection_of, print_inspection
+from twinledger.cli.mirror.options import Files, files_options
 from twinledger.cli.rules.reading import print_text_and_needs
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
@@ -16,6 +19,7 @@ from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
+    confirm,
     print_fields,
     print_json,
     print_sentence,
@@ -42,7 +46,7 @@ from twinledger.client.internal.reading import SIGNATURES_MISSING
 from twinledger.client.internal.writing import buyers_by_admin
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
@@ -97,7 +101,9 @@ def list_approvals(closed: bool, limit: int, before: int | None, connection: Con
         checked = [] if wants_json() else [it for it in listed if it.status is ApprovalStatus.OPEN]
         checked.sort(key=lambda each: not each.waits_for_me)
         return listed, {
-            each.number: bool((await ledger.approvals.preview(each.number)).outdated)
+            each.number: bool(
+                (await ledger.approvals.preview(each.number, conditions=False)).outdated
+            )
             for each in checked[:_CHECKED_MAX]
         }
 
@@ -143,21 +149,54 @@ def _row(each: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
 @_NUMBER
 @full_option
 @connection_options
-def show(number: int, full: bool, connection: Connection) -> None:
+@files_options
+def show(number: int, full: bool, connection: Connection, files: Files) -> None:
     """Shows an approval: who asks for what and why, who has answered, and what it would change.
 
     What it would change is one node's unproven answer. With --full each operation is printed with
-    all its fields.
+    all its fields. A hand-over or a sale begins with the twin's open alarms and its values.
     """
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
+    inspection = inspection_of(preview.conditions if preview else (), connection, files)
     if wants_json():
-        texts = {"rules": [*rules.values()]} if rules else {}
+        texts: dict[str, object] = {"rules": [*rules.values()]} if rules else {}
+        if inspection.conditions:
+            texts["mirror_alarms"] = inspection.mirror_alarms
+            texts["seen"] = inspection.alarm_height
         print_json(to_json(approval) | {"preview": preview} | texts | warnings_json([]))
         return
+    print_inspection(inspection, full=full)
     _print_approval(approval, preview, rules, full=full)
     if approval.waits_for_me and not (preview and preview.outdated):
-        approve = next_command(Step.APPROVE, number=number, hash=approval.hash.hex())
-        click.echo(f"\nTo approve exactly this: {approve}")
+        click.echo(f"\nTo approve exactly this: {_approving(approval, inspection)}")
+        if any(each.HasField("hand_over") for each in approval.operations):
+            click.echo("If something is wrong with it, add --reservation TEXT, or decline.")
+
+
+def _approving(approval: Approval, inspection: Inspection) -> str:
+    """Returns the command that approves what was printed."""
+    values = {"number": approval.number, "hash": approval.hash.hex()}
+    if inspection.conditions:
+        return next_command(Step.ACCEPT_TWIN, **values, height=inspection.alarm_height)
+    return next_command(Step.APPROVE, **values)
+
+
+def _seen_height(
+    approval: Approval, inspection: Inspection, seen: int | None, member: str
+) -> int | None:
+    """Returns up to which block a receiver has seen the alarms; on a terminal it can say so now."""
+    is_taken = any(each.hand_over.receiver == member for each in approval.operations)
+    if seen is None and not is_taken:
+        return None
+    if inspection.alarm_height <= (seen or 0):
+        return seen or 0
+    if sys.stdin.isatty() and not wants_json():
+        confirm("Accept it with these open alarms?", "signed")
+        return inspection.alarm_height
+    alarms = " ".join(inspection.alarm_lines).removesuffix(".")
+    advice = f"Nothing was signed. To accept it as it is: `{_approving(approval, inspection)}`."
+    advice += " Add --reservation TEXT to record an objection, or decline it."
+    raise LedgerError(Code.ALARM_UNSEEN, alarms, next_step=advice)
 
 
 async def _read(
@@ -263,34 +302,51 @@ def _seat_row(seat: Seat) -> tuple[object, ...]:
     help="Fail with APPROVAL_DIFFERS, and sign nothing, unless the approval has this hash.",
 )
 @click.option("--force", is_flag=True, help="Revoke an identity although a sign-off needs it.")
+@click.option(
+    "--seen",
+    type=click.IntRange(0, 2**63 - 1),
+    metavar="HEIGHT",
+    help="From `approval show`: take the twin with the alarms that it printed, and no later one.",
+)
+@click.option(
+    "--reservation",
+    default="",
+    metavar="TEXT",
+    help="Accept with this objection on record, such as a dented lid. It needs protocol 3.",
+)
 @dry_run_option
 @full_option
 @connection_options
+@files_options
 def approve(
     *,
     number: int,
     expected: str | None,
-    force: bool,
-    dry_run: bool,
+    seen: int | None,
     full: bool,
     connection: Connection,
+    files: Files,
+    **terms: Any,
 ) -> None:
     """Prints an approval and approves it for your party. The last one needed executes it.
 
     Nothing is sent if it would fail for a reason other than missing signatures. If it was approved
-    and could not be executed, approving again tries again.
+    and could not be executed, approving again tries again. A twin with an open alarm is taken over
+    only with --seen, or if you confirm that on a terminal.
     """
     approval_hash = None if expected is None else hex_bytes(expected, _HASH_BYTES, "--hash")
-
-    async def work(ledger: Ledger) -> AnsweredApproval:
-        approval, preview, rules = await _read(ledger, number)
-        if not wants_json():
-            _print_approval(approval, preview, rules, full=full)
-            click.echo()
-        signed = approval_hash or approval.hash
-        return await ledger.approvals.approve(number, signed, dry_run=dry_run, force=force)
-
-    _print_answer(connection.run(work), "Would approve" if dry_run else "Approved", dry_run=dry_run)
+    approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
+    inspection = inspection_of(preview.conditions if preview else (), connection, files)
+    if not wants_json():
+        print_inspection(inspection, full=full)
+        _print_approval(approval, preview, rules, full=full)
+        click.echo()
+    signed, own = approval_hash or approval.hash, connection.target.identity
+    if own and signed == approval.hash:
+        terms["seen"] = _seen_height(approval, inspection, seen, own.member)
+    answered = connection.run(lambda ledger: ledger.approvals.approve(number, signed, **terms))
+    dry_run = terms["dry_run"]
+    _print_answer(answered, "Would approve" if dry_run else "Approved", dry_run=dry_run)
 
 
 @approval.command(example='twinledger approval decline 12 --reason "too worn" --devnet D')

@@ -16,6 +16,7 @@ from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
 from twinledger.client.correcting.corrector import Corrected as Corrected
+from twinledger.client.custody import HandOver as HandOver
 from twinledger.client.delivery.batcher import Batcher as Batcher
 from twinledger.client.delivery.recording import RecordingError as RecordingError
 from twinledger.client.delivery.recording import Unrecorded as Unrecorded
@@ -69,6 +70,9 @@ from twinledger.client.records.content import Phase as Phase
 from twinledger.client.records.content import Progress as Progress
 from twinledger.client.records.content import SeriesHolder as SeriesHolder
 from twinledger.client.records.content import SeriesStatus as SeriesStatus
+from twinledger.client.records.custody import Custody as Custody
+from twinledger.client.records.custody import OpenAlarm as OpenAlarm
+from twinledger.client.records.custody import TwinCondition as TwinCondition
 from twinledger.client.records.differences import Difference as Difference
 from twinledger.client.records.differences import DifferenceKind as DifferenceKind
 from twinledger.client.records.differences import TwinDiff as TwinDiff
@@ -146,6 +150,8 @@ from twinledger.twins.approvals import ApprovalStatus as ApprovalStatus
 from twinledger.twins.commands import Command as Command
 from twinledger.twins.content.records import Content as Content
 from twinledger.twins.content.records import Holder as Holder
+from twinledger.twins.custody import CustodyEntry as CustodyEntry
+from twinledger.twins.custody import CustodyKind as CustodyKind
 from twinledger.twins.models.records import ModelRecord as ModelRecord
 from twinledger.twins.private.bindings import PrivateSeries as PrivateSeries
 from twinledger.twins.private.bindings import SeriesBinding as SeriesBinding

@@ -229,6 +229,7 @@ class AccessControl:
         new_owner: str,
         *,
         rules: Sequence[str] | None = None,
+        keep_custody: bool = False,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -239,6 +240,7 @@ class AccessControl:
         the new owner; an admin or delegate if rules follow the twin. `rules` are the versions of
         those that the new owner has agreed to. By default they are read, and a `LedgerWarning`
         names them. A rule that does not follow ends, which needs an author of each of its parties.
+        A thing that the seller has goes to the buyer, unless `keep_custody` is set (protocol 3).
 
         Raises:
             Rejected: RULES_NOT_AGREED or PARTY_MISSING among others.
@@ -246,6 +248,7 @@ class AccessControl:
         operation = await transferring(
             self._session, twin_id, new_owner, rules, expected_version, timeout_seconds
         )
+        operation.transfer_twin.keeps_custody = keep_custody
         return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def policy(
@@ -297,11 +300,13 @@ async def transferring(
     timeout_seconds: float | None,
 ) -> operations.Operation:
     """Returns the operation of `AccessControl.transfer`."""
+    may_follow = rules is None or len(rules) > 0
+    coming = await following(session, twin_id, new_owner, timeout_seconds) if may_follow else ()
     if rules is None:
-        coming = await following(session, twin_id, new_owner, timeout_seconds)
         rules = [each.id for each in coming]
         if rules:
             warn([sale_warning(twin_id, new_owner, rules)])
+    grants = any(each.writes_without_grant and each.id in rules for each in coming)
     return operations.transfer_twin(
-        twin_id, new_owner, expected_version=expected_version, rules=rules
+        twin_id, new_owner, expected_version=expected_version, rules=rules, grant_writes=grants
     )

@@ -56,6 +56,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 
 if TYPE_CHECKING:
     from twinledger.client import access as access_module
+    from twinledger.client import custody as custody_module
     from twinledger.client import identities as identities_module
     from twinledger.client import models as models_module
     from twinledger.client import operated_node, series_reads
@@ -78,6 +79,7 @@ else:
     evidence_records = deferred("twinledger.client.records.evidence")
     transport = deferred("twinledger.client.private_series.transport")
     access_module = deferred("twinledger.client.access")
+    custody_module = deferred("twinledger.client.custody")
     approvals_module = deferred("twinledger.client.approvals.approvals")
     pipeline_module = deferred("twinledger.client.delivery.pipeline")
     window_module = deferred("twinledger.client.delivery.window")
@@ -174,6 +176,11 @@ class Ledger:
     def approvals(self) -> "approvals_module.Approvals":
         """Asks other identities to agree to a change, and answers them."""
         return approvals_module.Approvals(self._session, self._writer, self._reads)
+
+    @cached_property
+    def custody(self) -> "custody_module.CustodyChanges":
+        """Hands twins over, and reads who has them."""
+        return custody_module.CustodyChanges(self._writer)
 
     @cached_property
     def _past(self) -> Past:

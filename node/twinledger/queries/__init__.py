@@ -4,5 +4,6 @@
 so a query about a small neighbourhood never loads the whole graph. ``rebuilding`` computes a twin
 as it was from its updates, which ``updates`` reads from a block. ``approval_parties`` finds whose
 signatures operations need, and ``approval_outlook`` whom an approval waits for. ``twin_rules``
-foresees which rules bind a twin. Nothing here opens a store or enforces access rights.
+foresees which rules bind a twin, and ``handing_over`` which twins change hands. Nothing here opens
+a store or enforces access rights.
 """

@@ -21,10 +21,13 @@ from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.state import StateView, split_leaf
 from twinledger.twins.records import Origin, TwinRecord
 
+SINCE_PROTOCOL: Final = 3
 CUSTODY: Final[bytes] = b"custody/"
 ENTRIES: Final[bytes] = b"custody-entry/"
 CUSTODY_TALLY: Final[bytes] = b"custody"
 """Counts the records under `CUSTODY`, so that a ledger without any looks for none."""
+CLOCK_LEAD_US_MAX: Final = 60_000_000
+"""How far a stated time may lie after its block's, which then counts. Phones' clocks differ."""
 
 _RECORD: Final = MapForm(custodian=str, entries=int, report=str, salt=bytes, since_us=int)
 _ENTRY: Final = MapForm(

@@ -218,6 +218,8 @@ const (
 	ErrRulesNotAgreed Code = "RULES_NOT_AGREED"
 	// ErrPartyMissing: This needs the consent of the parties of a rule.
 	ErrPartyMissing Code = "PARTY_MISSING"
+	// ErrWritesNotGranted: The rule writes without a grant, and the twin's owner has not agreed to that.
+	ErrWritesNotGranted Code = "WRITES_NOT_GRANTED"
 	// ErrBadApproval: The approval is not well formed.
 	ErrBadApproval Code = "BAD_APPROVAL"
 	// ErrNotApprovable: This cannot be put up for approval.
@@ -238,6 +240,18 @@ const (
 	ErrApprovalOutdated Code = "APPROVAL_OUTDATED"
 	// ErrNotAnApprover: This identity is not asked for this approval.
 	ErrNotAnApprover Code = "NOT_AN_APPROVER"
+	// ErrNotCustodian: Another member has the twin.
+	ErrNotCustodian Code = "NOT_CUSTODIAN"
+	// ErrBadHandOver: The hand-over cannot take place as it is described.
+	ErrBadHandOver Code = "BAD_HAND_OVER"
+	// ErrBadHandOverTime: The twin cannot have changed hands at that time.
+	ErrBadHandOverTime Code = "BAD_HAND_OVER_TIME"
+	// ErrHandOverPending: The twin is being handed over already.
+	ErrHandOverPending Code = "HAND_OVER_PENDING"
+	// ErrPartsUndecided: The twin contains other twins.
+	ErrPartsUndecided Code = "PARTS_UNDECIDED"
+	// ErrAlarmUnseen: There is an alarm that you have not seen.
+	ErrAlarmUnseen Code = "ALARM_UNSEEN"
 	// ErrBadContent: The private value or file is not allowed.
 	ErrBadContent Code = "BAD_CONTENT"
 	// ErrContentNotFound: The twin has no such private value or file.
@@ -839,9 +853,9 @@ var catalogue = []catalogueEntry{
 	{ErrRelationshipNotFound, "The twins do not have this relationship", "Read the source twin to see its relationships.", false},
 	{ErrTooManyRelationships, "One of the twins has reached its limit of relationships: all that leave it, or those that arrive from this member", "Remove some first, or put a twin between them that stands for a group.", false},
 	{ErrAccessDenied, "This is not allowed", "Sign as a permitted identity. If it is about a twin, `twinledger access explain IDENTITY TWIN --profile PROFILE` names the deciding access rule.", false},
-	{ErrSignOffMissing, "This change needs the signatures of several parties, and too few have signed", "Let as many of them as the message says sign the same transaction: with --also-sign KEY on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their approval instead (docs/approvals.md).", false},
+	{ErrSignOffMissing, "This change needs the signatures of several parties, and too few have signed", "Let as many of them as the message says sign the same transaction: with --also-sign KEY on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their approval instead (docs/approvals.md). If one of them was removed from the consortium, a vote can let the others change the sign-off (docs/operations/governance.md).", false},
 	{ErrBadPolicyPath, "The path of the access rule or sign-off is not allowed", "Use an empty path for the whole twin, or reported, desired, relationship, telemetry, command or event and what follows it.", false},
-	{ErrBadSubject, "The access rule does not say in a valid form whom it is for", "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME.", false},
+	{ErrBadSubject, "The access rule does not say in a valid form whom it is for", "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME, custodian or custodian:ROLE.", false},
 	{ErrBadAccessRule, "The access rule could never apply", "Say whether it grants or revokes, and name at least one permission, each once, that can apply at the path.", false},
 	{ErrBadSignOff, "The sign-off could never be satisfied", "Name members or identities as parties, each once, and require no more signatures than there are parties.", false},
 	{ErrNoSuchPolicyEntry, "There is no such access rule or sign-off", "List the policy to see its rules; those that expired are dropped with its next change. To drop a fleet rule, name its model with --model instead of a twin.", false},
@@ -888,7 +902,8 @@ var catalogue = []catalogueEntry{
 	{ErrRuleNotDue, "The rule has nothing to do for this twin now", "Nothing was changed. Its time has not come, another member has triggered it already, or it does not bind the twin. See `twinledger rule list --twin TWIN --profile PROFILE`.", false},
 	{ErrRuleNotFollowing, "This rule has not followed the twin from an earlier owner or model", "See `twinledger rule list --twin TWIN --profile PROFILE`. If it binds the twin because your member accepted it, disable it for your member.", false},
 	{ErrRulesNotAgreed, "The transfer does not list exactly the rules that follow the twin", "The new owner must agree to them. Put their versions into the transfer's rules. The SDK's access.transfer does that by itself, and so does `twinledger access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE`.", false},
-	{ErrPartyMissing, "This needs the consent of the parties of a rule", "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin or a delegate of each of them sign it too. The twin's owner can always retire the twin.", false},
+	{ErrPartyMissing, "This needs the consent of the parties of a rule", "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin or a delegate of each of them sign it too, as they must for a private value or sample. The twin's owner can always retire the twin.", false},
+	{ErrWritesNotGranted, "The rule writes without a grant, and the twin's owner has not agreed to that", "Read the rule first: no revocation stops those writes. Then accept it with --grant-writes, or with grant_writes in the SDK and in REST. A transfer that it follows needs the field grants_writes, which the command line and the SDK set by themselves.", false},
 	{ErrBadApproval, "The approval is not well formed", "Name the members or identities who are to approve, and a lifetime of at most 30 days.", false},
 	{ErrNotApprovable, "This cannot be put up for approval", "An approval is one transaction without private values. Ask for it in such parts, or send it directly, with the signatures that it needs.", false},
 	{ErrApprovalTooLarge, "The approval holds too much", "Ask for several smaller approvals.", false},
@@ -899,6 +914,12 @@ var catalogue = []catalogueEntry{
 	{ErrApprovalExpired, "The approval has expired", "Nothing was changed. Ask again if it is still wanted.", false},
 	{ErrApprovalOutdated, "What the approval was asked for has changed meanwhile", "Nothing was changed. Have it withdrawn and asked for again, so that everybody sees what holds now.", false},
 	{ErrNotAnApprover, "This identity is not asked for this approval", "`twinledger approval show NUMBER --profile PROFILE` names who is. The asker and auditors never approve, and a device only if it is named.", false},
+	{ErrNotCustodian, "Another member has the twin", "Only its custodian can hand it over; `twinledger twin custody TWIN --profile PROFILE` says who that is.", false},
+	{ErrBadHandOver, "The hand-over cannot take place as it is described", "Check the receiver and the parts, and hand the twin over again.", false},
+	{ErrBadHandOverTime, "The twin cannot have changed hands at that time", "Give a time between the last hand-over and now, or give none.", false},
+	{ErrHandOverPending, "The twin is being handed over already", "Have the receiver answer that approval, or withdraw it first.", false},
+	{ErrPartsUndecided, "The twin contains other twins", "Hand them over too with --with-parts, or keep them with --without-parts. A program sets with_parts.", false},
+	{ErrAlarmUnseen, "There is an alarm that you have not seen", "Nothing was signed. Read the approval again. Then accept it, with a reservation if you have one, or decline it.", false},
 	{ErrBadContent, "The private value or file is not allowed", "A private value has at most 64 KiB and a file at most 16 GiB. Its path begins with reported/, desired/ or file/.", false},
 	{ErrContentNotFound, "The twin has no such private value or file", "Check the name; reading the twin lists what it has.", false},
 	{ErrContentErased, "The private value or file has been erased", "It cannot be brought back; the twin's history says who erased it and when. Set or attach a new one if it is needed.", false},

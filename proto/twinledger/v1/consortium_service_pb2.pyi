@@ -608,10 +608,13 @@ class PreviewApprovalRequest(google.protobuf.message.Message):
     OPERATIONS_FIELD_NUMBER: builtins.int
     PARTIES_FIELD_NUMBER: builtins.int
     RECORD_ONLY_FIELD_NUMBER: builtins.int
+    WITH_CONDITIONS_FIELD_NUMBER: builtins.int
     number: builtins.int
     """The approval's number; 0 for a new one."""
     record_only: builtins.bool
     """Only the record is wanted."""
+    with_conditions: builtins.bool
+    """The conditions of the twins that it hands over or sells are wanted too."""
     @property
     def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
         """The serialized operations of a new one, after any RecountSamples that go before it."""
@@ -627,8 +630,9 @@ class PreviewApprovalRequest(google.protobuf.message.Message):
         operations: collections.abc.Iterable[builtins.bytes] | None = ...,
         parties: collections.abc.Iterable[builtins.str] | None = ...,
         record_only: builtins.bool = ...,
+        with_conditions: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["number", b"number", "operations", b"operations", "parties", b"parties", "record_only", b"record_only"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["number", b"number", "operations", b"operations", "parties", b"parties", "record_only", b"record_only", "with_conditions", b"with_conditions"]) -> None: ...
 
 global___PreviewApprovalRequest = PreviewApprovalRequest
 
@@ -706,7 +710,7 @@ class PreviewApprovalResponse(google.protobuf.message.Message):
 
     @property
     def conditions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinCondition]:
-        """The condition of each twin that it hands over or sells."""
+        """On request, the condition of each twin that it hands over or sells."""
 
     def __init__(
         self,
@@ -743,6 +747,7 @@ class TwinCondition(google.protobuf.message.Message):
     UNCHECKED_BEFORE_US_FIELD_NUMBER: builtins.int
     HAS_MIRROR_ALARMS_FIELD_NUMBER: builtins.int
     PARTS_LEFT_FIELD_NUMBER: builtins.int
+    STAYS_WITH_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
     has_hidden_alarms: builtins.bool
@@ -755,6 +760,8 @@ class TwinCondition(google.protobuf.message.Message):
     """
     has_mirror_alarms: builtins.bool
     """Whether a rule can open alarms on it that only a mirror knows, as on a private series."""
+    stays_with: builtins.str
+    """For a sale: the member that keeps the thing, if that is not the buyer."""
     @property
     def twin(self) -> twinledger.v1.twin_service_pb2.Twin:
         """Its values. Absent for a part, and if the caller may read none."""
@@ -778,9 +785,10 @@ class TwinCondition(google.protobuf.message.Message):
         unchecked_before_us: builtins.int = ...,
         has_mirror_alarms: builtins.bool = ...,
         parts_left: collections.abc.Iterable[builtins.str] | None = ...,
+        stays_with: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["twin", b"twin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "twin", b"twin", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "stays_with", b"stays_with", "twin", b"twin", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us"]) -> None: ...
 
 global___TwinCondition = TwinCondition
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btwinledger/v1/custody.proto\x12\rtwinledger.v1\"\xb2\x01\n\x08HandOver\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\r\n\x05giver\x18\x02 \x01(\t\x12\x10\n\x08receiver\x18\x03 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x04 \x01(\x03H\x00\x88\x01\x01\x12\x0c\n\x04note\x18\x05 \x01(\t\x12\r\n\x05photo\x18\x06 \x01(\t\x12\x11\n\tcontainer\x18\x07 \x01(\t\x12\x14\n\x0crelationship\x18\x08 \x01(\tB\x11\n\x0f_observed_at_us\"\x81\x01\n\rReportCustody\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x11\n\tcustodian\x18\x02 \x01(\t\x12\x0c\n\x04lost\x18\x03 \x01(\x08\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x11\n\x0f_observed_at_usB<B\x0c\x43ustodyProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btwinledger/v1/custody.proto\x12\rtwinledger.v1\"\xc9\x01\n\x08HandOver\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\r\n\x05giver\x18\x02 \x01(\t\x12\x10\n\x08receiver\x18\x03 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x04 \x01(\x03H\x00\x88\x01\x01\x12\x0c\n\x04note\x18\x05 \x01(\t\x12\r\n\x05photo\x18\x06 \x01(\t\x12\x11\n\tcontainer\x18\x07 \x01(\t\x12\x14\n\x0crelationship\x18\x08 \x01(\t\x12\x15\n\rphoto_version\x18\t \x01(\x04\x42\x11\n\x0f_observed_at_us\"\x81\x01\n\rReportCustody\x12\x0f\n\x07twin_id\x18\x01 \x01(\t\x12\x11\n\tcustodian\x18\x02 \x01(\t\x12\x0c\n\x04lost\x18\x03 \x01(\x08\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x1b\n\x0eobserved_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x11\n\x0f_observed_at_usB<B\x0c\x43ustodyProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,7 +33,7 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\014CustodyProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
   _globals['_HANDOVER']._serialized_start=47
-  _globals['_HANDOVER']._serialized_end=225
-  _globals['_REPORTCUSTODY']._serialized_start=228
-  _globals['_REPORTCUSTODY']._serialized_end=357
+  _globals['_HANDOVER']._serialized_end=248
+  _globals['_REPORTCUSTODY']._serialized_start=251
+  _globals['_REPORTCUSTODY']._serialized_end=380
 # @@protoc_insertion_point(module_scope)

@@ -29,6 +29,7 @@ class HandOver(google.protobuf.message.Message):
     PHOTO_FIELD_NUMBER: builtins.int
     CONTAINER_FIELD_NUMBER: builtins.int
     RELATIONSHIP_FIELD_NUMBER: builtins.int
+    PHOTO_VERSION_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
     giver: builtins.str
@@ -47,6 +48,8 @@ class HandOver(google.protobuf.message.Message):
     """
     relationship: builtins.str
     """For a part: the name of that relationship."""
+    photo_version: builtins.int
+    """The photo's version. If the file has another by now, it fails with BAD_HAND_OVER."""
     def __init__(
         self,
         *,
@@ -58,9 +61,10 @@ class HandOver(google.protobuf.message.Message):
         photo: builtins.str = ...,
         container: builtins.str = ...,
         relationship: builtins.str = ...,
+        photo_version: builtins.int = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "container", b"container", "giver", b"giver", "note", b"note", "observed_at_us", b"observed_at_us", "photo", b"photo", "receiver", b"receiver", "relationship", b"relationship", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "container", b"container", "giver", b"giver", "note", b"note", "observed_at_us", b"observed_at_us", "photo", b"photo", "photo_version", b"photo_version", "receiver", b"receiver", "relationship", b"relationship", "twin_id", b"twin_id"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
 
 global___HandOver = HandOver

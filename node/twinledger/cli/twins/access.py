@@ -344,12 +344,19 @@ twinledger access transfer pump-7 maintenance \\
 )
 @twin_argument
 @click.argument("new_owner", metavar="MEMBER")
+@click.option(
+    "--keep-custody",
+    is_flag=True,
+    help="The thing stays with you until you hand it over. It needs protocol 3.",
+)
 @expected_version_option
 @dry_run_option
 @writing_options
 def transfer(
+    *,
     twin_id: str,
     new_owner: str,
+    keep_custody: bool,
     expected_version: int | None,
     dry_run: bool,
     connection: Connection,
@@ -361,6 +368,7 @@ def transfer(
     first, and need an admin or a delegate of the new owner. Begin with --dry-run.
     """
     build = partial(operations.transfer_twin, twin_id, new_owner, expected_version=expected_version)
+    build = partial(build, keep_custody=keep_custody)
     warnings = read_warnings([build()])
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
@@ -372,7 +380,8 @@ def transfer(
         elif versions:
             print_coming(twin_id, [await ledger.rules.get(each) for each in versions])
             click.echo()
-        return await submit_or_simulate(ledger, [build(rules=versions)], dry_run=dry_run)
+        sale = build(rules=versions, grant_writes=any(it.writes_without_grant for it in coming))
+        return await submit_or_simulate(ledger, [sale], dry_run=dry_run)
 
     print_result(connection.run(send), warnings, notes=[LABEL_STAYS])
 

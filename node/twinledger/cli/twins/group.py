@@ -43,6 +43,9 @@ COMMANDS = {
     "create": _command(
         "twins.writing", "create", "Creates a twin, owned by the member that signs."
     ),
+    "custody": _command(
+        "twins.custody", "custody", "Shows who has a twin's thing, and who had it when."
+    ),
     "diff": _command(
         "twins.reading", "diff", "Shows how a twin changed from A to B, by default to now."
     ),
@@ -66,6 +69,11 @@ COMMANDS = {
         "twins.reading",
         "get",
         "Shows a twin: its properties, where each value came from, its relationships and series.",
+    ),
+    "hand-over": _command(
+        "twins.custody",
+        "hand_over",
+        "Hands a twin's thing over to another member, whose operator must accept it.",
     ),
     "history": _command(
         "twins.reading",
@@ -97,6 +105,11 @@ COMMANDS = {
         "twins.writing",
         "relate",
         "Links one twin to another by a relationship NAME, such as feeds.",
+    ),
+    "report": _command(
+        "twins.custody",
+        "report",
+        "Records, as the owner, that the custodian has lost a twin's thing or does not answer.",
     ),
     "retire": _command(
         "twins.writing",

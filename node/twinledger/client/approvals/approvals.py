@@ -9,6 +9,7 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client import operations
 from twinledger.client.approvals.adapter import asking
 from twinledger.client.approvals.asker import Asker
+from twinledger.client.approvals.conditions import check_seen
 from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected, rejected
@@ -130,10 +131,15 @@ class Approvals:
         return (await self._reads.one(number, timeout_seconds, with_preview=False))[0]
 
     async def preview(
-        self, number: Count, *, timeout_seconds: Seconds | None = None
+        self, number: Count, *, conditions: bool = True, timeout_seconds: Seconds | None = None
     ) -> ApprovalPreview:
-        """Returns what executing an approval would do now. It is not proven."""
-        approval, preview = await self._plain.one(number, timeout_seconds, with_preview=True)
+        """Returns what executing an approval would do now. It is not proven.
+
+        Finding the `conditions` of the twins that it hands over or sells can take some seconds.
+        """
+        approval, preview = await self._plain.one(
+            number, timeout_seconds, with_preview=True, with_conditions=conditions
+        )
         if approval.status is ApprovalStatus.OPEN:
             warn(await kept_policy_warnings(self._session, approval.operations))
         return preview
@@ -152,6 +158,8 @@ class Approvals:
         *,
         dry_run: bool = False,
         force: bool = False,
+        seen: Count | None = None,
+        reservation: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:
         """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
@@ -159,17 +167,24 @@ class Approvals:
         Nothing is sent if the execution would fail for a reason other than missing signatures. If
         the hour of a correction has changed meanwhile, its samples are presented again.
 
+        Whoever takes a twin gives the `alarm_height` of the `preview` that it has read as `seen`.
+        A later alarm then stops it. Without that, any open alarm stops a hand-over, and a sale
+        warns of it. A `reservation` is recorded with the answer, and needs protocol 3.
+
         Raises:
             Rejected: the operations would fail.
             LedgerError: APPROVAL_NOT_FOUND, APPROVAL_DIFFERS, APPROVAL_CLOSED, APPROVAL_EXPIRED,
-                APPROVAL_OUTDATED or NOT_AN_APPROVER; without `force` also IDENTITY_NEEDED, as
-                `identities.revoke` does.
+                APPROVAL_OUTDATED, NOT_AN_APPROVER or ALARM_UNSEEN; without `force` also
+                IDENTITY_NEEDED, as `identities.revoke` does.
         """
-        approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
+        approval, preview = await self._reads.one(
+            number, timeout_seconds, with_preview=True, with_conditions=True
+        )
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
         warn(kept := await kept_policy_warnings(self._session, approval.operations))
         member = member_of(self._writer.sender.signer().identity)
+        warn(check_seen(approval.operations, preview.conditions, member, seen))
         sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
         warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
@@ -184,7 +199,7 @@ class Approvals:
                 approval.operations, timeout_seconds, asker, dry_run=True
             )
         warn(each for each in findings if each not in kept)
-        operation = operations.approve(number, approval.hash)
+        operation = operations.approve(number, approval.hash, reservation)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:
             trial = await self._try_recounted(recountings, operation, timeout_seconds)

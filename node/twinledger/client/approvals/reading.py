@@ -23,12 +23,18 @@ class ApprovalReads:
         self._light = light
 
     async def one(
-        self, number: int, timeout_seconds: float | None, *, with_preview: bool
+        self,
+        number: int,
+        timeout_seconds: float | None,
+        *,
+        with_preview: bool,
+        with_conditions: bool = False,
     ) -> tuple[Approval, ApprovalPreview]:
         """Returns an approval, or raises APPROVAL_NOT_FOUND, which is proven only to admins."""
         if number < 1:
             raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {number}")
         question = request(pb.PreviewApprovalRequest, number=number, record_only=not with_preview)
+        question.with_conditions = with_conditions
         light, key = self._light, approval_key(number)
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Approval, ApprovalPreview]:

@@ -40,6 +40,7 @@ from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.content.contents import Contents
 from twinledger.client.correcting.corrector import Corrected
+from twinledger.client.custody import CustodyChanges, HandOver
 from twinledger.client.delivery.batcher import Batcher
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
@@ -74,6 +75,7 @@ from twinledger.client.records.content import (
     Progress,
     SeriesStatus,
 )
+from twinledger.client.records.custody import Custody
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
@@ -106,6 +108,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
 from twinledger.predictions.form import ModelHash, PredictionInput
+from twinledger.queries.handing_over import CONTAINS
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.rule_text import Checked
 from twinledger.twins.access_rules import Effect, FleetRule, Permission
@@ -1553,6 +1556,7 @@ class SyncRuleRegistry:
         self,
         version: str,
         *,
+        grant_writes: bool = False,
         authors: Sequence[Identity] = (),
         ignore_rules: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -1563,7 +1567,11 @@ class SyncRuleRegistry:
         """
         return self._thread.run(
             self._async.accept(
-                version, authors=authors, ignore_rules=ignore_rules, timeout_seconds=timeout_seconds
+                version,
+                grant_writes=grant_writes,
+                authors=authors,
+                ignore_rules=ignore_rules,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -2137,6 +2145,7 @@ class SyncAccessControl:
         new_owner: str,
         *,
         rules: Sequence[str] | None = None,
+        keep_custody: bool = False,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -2150,6 +2159,7 @@ class SyncAccessControl:
                 twin_id,
                 new_owner,
                 rules=rules,
+                keep_custody=keep_custody,
                 expected_version=expected_version,
                 authors=authors,
                 timeout_seconds=timeout_seconds,
@@ -2237,12 +2247,16 @@ class SyncApprovals:
         """
         return self._thread.run(self._async.get(number, timeout_seconds=timeout_seconds))
 
-    def preview(self, number: Count, *, timeout_seconds: Seconds | None = None) -> ApprovalPreview:
+    def preview(
+        self, number: Count, *, conditions: bool = True, timeout_seconds: Seconds | None = None
+    ) -> ApprovalPreview:
         """Returns what executing an approval would do now. It is not proven.
 
         See `Approvals.preview`.
         """
-        return self._thread.run(self._async.preview(number, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.preview(number, conditions=conditions, timeout_seconds=timeout_seconds)
+        )
 
     def list(self, *, closed: bool = False, before: int = 0) -> Iterator[Approval]:
         """Yields the open approvals that this identity may read, or all, the newest first.
@@ -2258,6 +2272,8 @@ class SyncApprovals:
         *,
         dry_run: bool = False,
         force: bool = False,
+        seen: Count | None = None,
+        reservation: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:
         """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
@@ -2266,7 +2282,13 @@ class SyncApprovals:
         """
         return self._thread.run(
             self._async.approve(
-                number, approval_hash, dry_run=dry_run, force=force, timeout_seconds=timeout_seconds
+                number,
+                approval_hash,
+                dry_run=dry_run,
+                force=force,
+                seen=seen,
+                reservation=reservation,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -2290,6 +2312,73 @@ class SyncApprovals:
         """
         return self._thread.run(
             self._async.withdraw(number, reason, timeout_seconds=timeout_seconds)
+        )
+
+
+class SyncCustodyChanges:
+    """`CustodyChanges`, blocking."""
+
+    def __init__(self, wrapped: CustodyChanges, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def get(self, twin_id: TwinName, *, limit: Count = 100, before: Count = 0) -> Custody:
+        """Returns who has a twin, with its newest entries, or those below the number `before`.
+
+        See `CustodyChanges.get`.
+        """
+        return self._thread.run(self._async.get(twin_id, limit=limit, before=before))
+
+    def hand_over(
+        self,
+        twin_id: TwinName,
+        receiver: str,
+        *,
+        at: Time | None = None,
+        note: str = "",
+        photo: Path | str | None = None,
+        with_parts: bool | None = None,
+        relationship: LinkName = CONTAINS,
+        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
+        dry_run: bool = False,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> HandOver:
+        """Offers a twin that this member has to another, whose operator then approves that.
+
+        See `CustodyChanges.hand_over`.
+        """
+        return self._thread.run(
+            self._async.hand_over(
+                twin_id,
+                receiver,
+                at=at,
+                note=note,
+                photo=photo,
+                with_parts=with_parts,
+                relationship=relationship,
+                expires_seconds=expires_seconds,
+                dry_run=dry_run,
+                authors=authors,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def report(
+        self,
+        twin_id: TwinName,
+        reason: str,
+        *,
+        lost: bool,
+        at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Records, as a twin's owner, that its custodian has `lost` it, or else does not answer.
+
+        See `CustodyChanges.report`.
+        """
+        return self._thread.run(
+            self._async.report(twin_id, reason, lost=lost, at=at, timeout_seconds=timeout_seconds)
         )
 
 
@@ -2372,6 +2461,7 @@ class SyncLedger:
         self.imports: SyncImports = SyncImports(wrapped.imports, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
         self.approvals: SyncApprovals = SyncApprovals(wrapped.approvals, thread)
+        self.custody: SyncCustodyChanges = SyncCustodyChanges(wrapped.custody, thread)
 
     @property
     def chain_id(self) -> bytes:

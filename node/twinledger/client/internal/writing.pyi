@@ -5,6 +5,9 @@ from twinledger.client.approvals.approvals import declining as declining
 from twinledger.client.approvals.asker import Asker as Asker
 from twinledger.client.approvals.asker import buyers_by_admin as buyers_by_admin
 from twinledger.client.approvals.asker import require_protocol_2 as require_protocol_2
+from twinledger.client.approvals.conditions import alarm_sentences as alarm_sentences
+from twinledger.client.approvals.conditions import check_seen as check_seen
+from twinledger.client.approvals.conditions import limit_sentences as limit_sentences
 from twinledger.client.content.contents import selected as selected
 from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing
@@ -12,6 +15,10 @@ from twinledger.client.correcting.corrector import SeriesCorrector as SeriesCorr
 from twinledger.client.correcting.corrector import Wanted as Wanted
 from twinledger.client.correcting.periods import withdrawals as withdrawals
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED as RECOUNT_NEEDED
+from twinledger.client.custody import HandOverRequest as HandOverRequest
+from twinledger.client.custody import handing_over as handing_over
+from twinledger.client.custody import reason_for as reason_for
+from twinledger.client.custody import reporting as reporting
 from twinledger.client.delivery.courier import Courier as Courier
 from twinledger.client.delivery.dividing import is_violation as is_violation
 from twinledger.client.delivery.dividing import refused_row as refused_row

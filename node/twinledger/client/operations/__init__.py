@@ -8,6 +8,7 @@ several succeed or fail together. `from_json` reads any operation from its JSON 
 from twinledger.client.operations._fields import *
 from twinledger.client.operations.agreements import *
 from twinledger.client.operations.consortium import *
+from twinledger.client.operations.custody import *
 from twinledger.client.operations.documents import *
 from twinledger.client.operations.private_series import *
 from twinledger.client.operations.twins import *

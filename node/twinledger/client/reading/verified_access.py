@@ -6,7 +6,7 @@ everything.
 """
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
@@ -15,8 +15,10 @@ from twinledger.consortium import identities, members
 from twinledger.consortium.governance.protocol import PROTOCOL_KEY, Protocol
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.state import StateView
 from twinledger.twins.access import READ_ALL, Access
 from twinledger.twins.access_rules import FleetRule, Permission, permissions_under, read_path
+from twinledger.twins.custody import SINCE_PROTOCOL, custodian_of, custody_key
 from twinledger.twins.fleets import decode_fleet, fleet_key, fleet_rules
 from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
@@ -46,7 +48,9 @@ async def policy(
     if proven is None:
         return None
     owner, whole = proven.access.owner, proven.access.policy
-    return TwinPolicy(owner, whole.rules, whole.sign_offs, False, proven.height, whole.fleet_rules)
+    holder = None if proven.access.custodian == owner else proven.access.custodian
+    rules, sign_offs = whole.rules, whole.sign_offs
+    return TwinPolicy(owner, rules, sign_offs, False, proven.height, whole.fleet_rules, holder)
 
 
 async def fleet(
@@ -116,13 +120,15 @@ async def _access(
         version = 1 if raw_protocol is None else Protocol.decode(raw_protocol).at(height + 1)
         if version > 1 and fleet_key(twin.owner) not in values:
             keys[4:] = [fleet_key(twin.owner)]  # all must be of one height
+            keys += [custody_key(checked)] * (version >= SINCE_PROTOCOL)
             continue
         rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
         if raw_fleet := values.get(fleet_key(twin.owner)):
             shared = await _for_model(light, raw_fleet, twin.model, height, timeout_seconds)
             rules = rules.with_fleet(shared, now_us)
         agreed = members.Consortium.decode(consortium or b"")
-        return _ProvenAccess(Access(twin.owner, rules, now_us), height, agreed, version)
+        access = Access(twin.owner, rules, now_us, custodian_of(cast("StateView", values), twin))
+        return _ProvenAccess(access, height, agreed, version)
     raise LedgerError(Code.VERSION_MISMATCH, f"the owner of {twin_id} keeps changing")
 
 

@@ -30,6 +30,7 @@ class TwinPolicy:
         partial: Whether the policy has further entries that the caller may not see.
         height: The height at which it was read.
         fleet_rules: The owner's rules for the twin's model that apply to it as well.
+        custodian: The member that has the twin's thing, if that is not its owner.
     """
 
     owner: str
@@ -38,10 +39,12 @@ class TwinPolicy:
     partial: bool
     height: int
     fleet_rules: tuple[FleetRule, ...] = ()
+    custodian: str | None = None
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which has `fleet_rules` only if there are some."""
-        return record_to_json(self, without=() if self.fleet_rules else ("fleet_rules",))
+        """Returns its JSON form, which has `fleet_rules` and `custodian` only if there are such."""
+        absent = tuple(it for it in ("fleet_rules", "custodian") if not getattr(self, it))
+        return record_to_json(self, without=absent)
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.GetAccessResponse) -> "TwinPolicy":
@@ -53,6 +56,7 @@ class TwinPolicy:
             message.partial,
             message.height,
             tuple(fleet_rule_of(each.model, each.rule) for each in message.fleet_rules),
+            message.custodian or None,
         )
 
 

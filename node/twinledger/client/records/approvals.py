@@ -2,6 +2,7 @@
 
 from typing import Any, Final
 
+from twinledger.client.records.custody import TwinCondition
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.ledger.errors import Code
@@ -105,11 +106,22 @@ class ApprovalPreview:
         simulation: The outcome if somebody of each party approves, which may be a rejection. None
             if this identity may not read enough.
         binding_changes: The rules that it would end or begin for its twins.
+        conditions: The values and open alarms of the twins that it hands over or sells.
     """
 
     outdated: str | None
     simulation: Simulation | None
     binding_changes: tuple[BindingChange, ...]
+    conditions: tuple[TwinCondition, ...] = ()
+
+    @property
+    def alarm_height(self) -> int:
+        """The block of the newest open alarm in `conditions`, or 0: the `seen` of `approve`."""
+        return max((each.alarm_height for each in self.conditions), default=0)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which has `conditions` only if there are some."""
+        return record_to_json(self, without=() if self.conditions else ("conditions",))
 
     @classmethod
     def from_message(cls, message: pb.PreviewApprovalResponse) -> "ApprovalPreview":
@@ -118,6 +130,7 @@ class ApprovalPreview:
             from_node(message.outdated, DETAIL_LENGTH_MAX) or None,
             Simulation.from_message(message.simulation) if message.HasField("simulation") else None,
             tuple(BindingChange(it.twin_id, it.rule, it.ends) for it in message.binding_changes),
+            tuple(TwinCondition.from_message(it, message.height) for it in message.conditions),
         )
 
 

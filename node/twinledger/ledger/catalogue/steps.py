@@ -81,6 +81,7 @@ class Step(Enum):
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"
     APPROVE = "approval approve NUMBER --hash HASH --profile PROFILE"
+    ACCEPT_TWIN = "approval approve NUMBER --hash HASH --seen HEIGHT --profile PROFILE"
 
     SUBMIT_OPERATIONS = "tx submit OPERATIONS_FILE --profile PROFILE"
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"

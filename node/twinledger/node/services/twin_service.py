@@ -502,14 +502,15 @@ def _policy(
     """Returns as much of a twin's policy as the caller may see."""
     twin = visibility.load(names.twin_id(request.twin_id))
     rules, sign_offs, is_partial = visibility.policy(twin)
-    shared = visibility.access(twin).policy.fleet_rules
+    access = visibility.access(twin)
     return pb.GetAccessResponse(
         owner=twin.owner,
         rules=[rule_message(rule) for rule in rules],
         sign_offs=[sign_off_message(each) for each in sign_offs],
         partial=is_partial,
         height=visibility.state.applied_height or 0,
-        fleet_rules=map(fleet_rule_message, shared),
+        fleet_rules=map(fleet_rule_message, access.policy.fleet_rules),
+        custodian="" if access.custodian == twin.owner else access.custodian,
     )
 
 

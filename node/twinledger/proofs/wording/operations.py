@@ -249,7 +249,7 @@ def _hand_over(message: custody_pb2.HandOver) -> Actions:
 def _report_custody(message: custody_pb2.ReportCustody) -> Actions:
     fault = "has lost" if message.lost else "does not answer about"
     text = f"that {name(message.custodian)} {fault} {name(message.twin_id)}"
-    return [(Verb.REPORT, text + for_reason(message.reason))]
+    return [(Verb.REPORT, text)]
 
 
 def _approve(message: operation_pb2.Approve) -> Actions:

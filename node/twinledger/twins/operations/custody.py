@@ -27,16 +27,12 @@ from twinledger.twins.content.records import Content, content_key
 from twinledger.twins.custody import CustodyEntry, CustodyKind, CustodyRecord
 from twinledger.twins.operations.guard import has_keeper, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, disclose_whole
-from twinledger.twins.private.changing import keep_terms
+from twinledger.twins.private.legs import hand_over_series
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import relationship_key
 from twinledger.v1.custody_pb2 import HandOver, ReportCustody
 
-CLOCK_LEAD_US_MAX: Final = 60_000_000
-"""How far a stated time may lie after its block's, which then counts. Phones' clocks differ."""
-
-_SINCE: Final = 3
 _ENTRY_WORK: Final = 300
 """The cost of a record and an entry, with their paths in the state tree."""
 _TEXT_BYTES_PER_WORK: Final = 16
@@ -47,7 +43,7 @@ def _read_hand_over(message: HandOver, _limits: Limits) -> HandOver:
     if names.member(message.giver) == names.member(message.receiver):
         raise LedgerError(Code.BAD_HAND_OVER, f"{message.giver} is both giver and receiver")
     read_reason(message.note, is_required=False)
-    if message.photo:
+    if message.photo or message.photo_version:
         names.path(message.photo, PATH_DEPTH_MAX)
     if message.container or message.relationship:
         names.twin_id(message.container)
@@ -75,6 +71,7 @@ def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
         origin_of(context, observed_at_us),
         message.note,
         photo=message.photo,
+        photo_version=message.photo_version,
         container=message.container,
     )
     if not context.rebuilding:
@@ -86,9 +83,10 @@ def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
         _check_time(twin, before, observed_at_us, context)
         if message.container:
             _check_part(state, message, entry)
-        entry = replace(entry, photo_version=_photo_version(state, twin.twin_id, message.photo))
+        if message.photo:
+            _check_photo(state, twin.twin_id, message)
         require_keeper(context, receiver, f"accepting {twin.twin_id}")
-    keep_terms(state, twin, context)
+    hand_over_series(state, twin, entry, context)
     _append(state, twin.twin_id, before, _accepted(entry, context), context)
     return store_update(state, twin, context, EventKind.TWIN_HANDED_OVER)
 
@@ -108,7 +106,7 @@ def _check_time(
 ) -> None:
     if observed_at_us is None:
         return
-    if observed_at_us > context.time_us + CLOCK_LEAD_US_MAX:
+    if observed_at_us > context.time_us + custody.CLOCK_LEAD_US_MAX:
         now = Timestamp(context.time_us).isoformat()
         raise LedgerError(Code.BAD_HAND_OVER_TIME, f"it is in the future; now it is {now}")
     if before is not None and observed_at_us < before.since_us:
@@ -135,14 +133,13 @@ def _passage(entry: CustodyEntry) -> tuple[bytes, str, str, int]:
     return entry.origin.transaction_id, entry.giver, entry.receiver, entry.since_us
 
 
-def _photo_version(state: StateView, twin_id: TwinId, photo: str) -> int:
-    if not photo:
-        return 0
-    path = f"{FILE}/{photo}"
+def _check_photo(state: StateView, twin_id: TwinId, message: HandOver) -> None:
+    path = f"{FILE}/{message.photo}"
     raw = state.get(content_key(twin_id, path))
     if raw is None or (content := Content.decode(twin_id, path, raw)).erased:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"{path} of {twin_id}")
-    return content.number
+    if content.number != message.photo_version:
+        raise LedgerError(Code.BAD_HAND_OVER, f"{path} of {twin_id} has another version")
 
 
 def _accepted(entry: CustodyEntry, context: Context) -> CustodyEntry:
@@ -224,7 +221,9 @@ def sell(
     A twin without a record is with its owner, so it needs one only if it stays with the seller.
     A sale's time is never refused, and counts only within what is possible.
     """
-    before = custody.find_custody(state, twin.twin_id) if context.protocol >= _SINCE else None
+    before = (
+        custody.find_custody(state, twin.twin_id) if state.tally(custody.CUSTODY_TALLY) else None
+    )
     if keeps_custody and not context.rebuilding:
         _require_custodian(twin, before, twin.owner)
     is_with_seller = before is not None and before.custodian == twin.owner

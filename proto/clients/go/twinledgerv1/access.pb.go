@@ -157,7 +157,8 @@ type AccessRule struct {
 	// property, series, command, event or file; or relationship, followed by a name and a target.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
-	// identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor.
+	// identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor. Under protocol 3
+	// also custodian and custodian:ROLE, for the member that has the twin's thing at the time.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	// Whether the permissions are granted or revoked.
 	Effect Effect `protobuf:"varint,3,opt,name=effect,proto3,enum=twinledger.v1.Effect" json:"effect,omitempty"`

@@ -1397,9 +1397,11 @@ type PreviewApprovalRequest struct {
 	// The parties of a new one, all required. Empty: those whose signatures the operations need.
 	Parties []string `protobuf:"bytes,3,rep,name=parties,proto3" json:"parties,omitempty"`
 	// Only the record is wanted.
-	RecordOnly    bool `protobuf:"varint,4,opt,name=record_only,json=recordOnly,proto3" json:"record_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RecordOnly bool `protobuf:"varint,4,opt,name=record_only,json=recordOnly,proto3" json:"record_only,omitempty"`
+	// The conditions of the twins that it hands over or sells are wanted too.
+	WithConditions bool `protobuf:"varint,5,opt,name=with_conditions,json=withConditions,proto3" json:"with_conditions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PreviewApprovalRequest) Reset() {
@@ -1456,6 +1458,13 @@ func (x *PreviewApprovalRequest) GetParties() []string {
 func (x *PreviewApprovalRequest) GetRecordOnly() bool {
 	if x != nil {
 		return x.RecordOnly
+	}
+	return false
+}
+
+func (x *PreviewApprovalRequest) GetWithConditions() bool {
+	if x != nil {
+		return x.WithConditions
 	}
 	return false
 }
@@ -1546,8 +1555,10 @@ type PreviewApprovalResponse struct {
 	UnreadableFor []string `protobuf:"bytes,8,rep,name=unreadable_for,json=unreadableFor,proto3" json:"unreadable_for,omitempty"`
 	// For a new one: whether the caller's signature stands alone in the simulation.
 	SimulatedAlone bool `protobuf:"varint,9,opt,name=simulated_alone,json=simulatedAlone,proto3" json:"simulated_alone,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// On request, the condition of each twin that it hands over or sells.
+	Conditions    []*TwinCondition `protobuf:"bytes,10,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PreviewApprovalResponse) Reset() {
@@ -1643,11 +1654,220 @@ func (x *PreviewApprovalResponse) GetSimulatedAlone() bool {
 	return false
 }
 
+func (x *PreviewApprovalResponse) GetConditions() []*TwinCondition {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
+// The condition of a twin that is handed over or sold, as far as the caller may see it. A receiver sees
+// what it will as the custodian or owner, once the present one has signed.
+type TwinCondition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// Its values. Absent for a part, and if the caller may read none.
+	Twin *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
+	// Its open alarms that the ledger raised, by name.
+	Alarms []*OpenAlarm `protobuf:"bytes,3,rep,name=alarms,proto3" json:"alarms,omitempty"`
+	// Whether it has others, which the caller may not read.
+	HasHiddenAlarms bool `protobuf:"varint,4,opt,name=has_hidden_alarms,json=hasHiddenAlarms,proto3" json:"has_hidden_alarms,omitempty"`
+	// The block that raised the newest of all those; 0 if there is none.
+	AlarmHeight uint64 `protobuf:"varint,5,opt,name=alarm_height,json=alarmHeight,proto3" json:"alarm_height,omitempty"`
+	// If its history was pruned or is too long to search: the block time before which alarms were not
+	// looked for. Else 0.
+	UncheckedBeforeUs int64 `protobuf:"varint,6,opt,name=unchecked_before_us,json=uncheckedBeforeUs,proto3" json:"unchecked_before_us,omitempty"`
+	// Whether a rule can open alarms on it that only a mirror knows, as on a private series.
+	HasMirrorAlarms bool `protobuf:"varint,7,opt,name=has_mirror_alarms,json=hasMirrorAlarms,proto3" json:"has_mirror_alarms,omitempty"`
+	// The parts that it contains and that would stay with the giver.
+	PartsLeft []string `protobuf:"bytes,8,rep,name=parts_left,json=partsLeft,proto3" json:"parts_left,omitempty"`
+	// For a sale: the member that keeps the thing, if that is not the buyer.
+	StaysWith     string `protobuf:"bytes,9,opt,name=stays_with,json=staysWith,proto3" json:"stays_with,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TwinCondition) Reset() {
+	*x = TwinCondition{}
+	mi := &file_twinledger_v1_consortium_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TwinCondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TwinCondition) ProtoMessage() {}
+
+func (x *TwinCondition) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_consortium_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TwinCondition.ProtoReflect.Descriptor instead.
+func (*TwinCondition) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_consortium_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *TwinCondition) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *TwinCondition) GetTwin() *Twin {
+	if x != nil {
+		return x.Twin
+	}
+	return nil
+}
+
+func (x *TwinCondition) GetAlarms() []*OpenAlarm {
+	if x != nil {
+		return x.Alarms
+	}
+	return nil
+}
+
+func (x *TwinCondition) GetHasHiddenAlarms() bool {
+	if x != nil {
+		return x.HasHiddenAlarms
+	}
+	return false
+}
+
+func (x *TwinCondition) GetAlarmHeight() uint64 {
+	if x != nil {
+		return x.AlarmHeight
+	}
+	return 0
+}
+
+func (x *TwinCondition) GetUncheckedBeforeUs() int64 {
+	if x != nil {
+		return x.UncheckedBeforeUs
+	}
+	return 0
+}
+
+func (x *TwinCondition) GetHasMirrorAlarms() bool {
+	if x != nil {
+		return x.HasMirrorAlarms
+	}
+	return false
+}
+
+func (x *TwinCondition) GetPartsLeft() []string {
+	if x != nil {
+		return x.PartsLeft
+	}
+	return nil
+}
+
+func (x *TwinCondition) GetStaysWith() string {
+	if x != nil {
+		return x.StaysWith
+	}
+	return ""
+}
+
+// The open alarms of one name.
+type OpenAlarm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The events' name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// How many are open.
+	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The time of the earliest; microseconds since 1970.
+	FirstUs int64 `protobuf:"varint,3,opt,name=first_us,json=firstUs,proto3" json:"first_us,omitempty"`
+	// The value of the last one raised.
+	Value *Value `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
+	// The block that raised the last one.
+	Height        uint64 `protobuf:"varint,5,opt,name=height,proto3" json:"height,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenAlarm) Reset() {
+	*x = OpenAlarm{}
+	mi := &file_twinledger_v1_consortium_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenAlarm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenAlarm) ProtoMessage() {}
+
+func (x *OpenAlarm) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_consortium_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenAlarm.ProtoReflect.Descriptor instead.
+func (*OpenAlarm) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_consortium_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *OpenAlarm) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *OpenAlarm) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *OpenAlarm) GetFirstUs() int64 {
+	if x != nil {
+		return x.FirstUs
+	}
+	return 0
+}
+
+func (x *OpenAlarm) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *OpenAlarm) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
 var File_twinledger_v1_consortium_service_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\n" +
-	"&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\"twinledger/v1/ledger_service.proto\x1a\x19twinledger/v1/model.proto\x1a\x1dtwinledger/v1/operation.proto\x1a twinledger/v1/twin_service.proto\"\xa7\x02\n" +
+	"&twinledger/v1/consortium_service.proto\x12\rtwinledger.v1\x1a\x1etwinledger/v1/governance.proto\x1a\"twinledger/v1/ledger_service.proto\x1a\x19twinledger/v1/model.proto\x1a\x1dtwinledger/v1/operation.proto\x1a twinledger/v1/twin_service.proto\x1a\x19twinledger/v1/value.proto\"\xa7\x02\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12!\n" +
@@ -1739,7 +1959,7 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\x15ListApprovalsResponse\x12;\n" +
 	"\tapprovals\x18\x01 \x03(\v2\x1d.twinledger.v1.ListedApprovalR\tapprovals\x12,\n" +
 	"\x12next_before_number\x18\x02 \x01(\x04R\x10nextBeforeNumber\x12\x16\n" +
-	"\x06height\x18\x03 \x01(\x04R\x06height\"\x8b\x01\n" +
+	"\x06height\x18\x03 \x01(\x04R\x06height\"\xb4\x01\n" +
 	"\x16PreviewApprovalRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1e\n" +
 	"\n" +
@@ -1747,11 +1967,12 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"operations\x12\x18\n" +
 	"\aparties\x18\x03 \x03(\tR\aparties\x12\x1f\n" +
 	"\vrecord_only\x18\x04 \x01(\bR\n" +
-	"recordOnly\"P\n" +
+	"recordOnly\x12'\n" +
+	"\x0fwith_conditions\x18\x05 \x01(\bR\x0ewithConditions\"P\n" +
 	"\rBindingChange\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x12\n" +
-	"\x04ends\x18\x03 \x01(\bR\x04ends\"\x96\x03\n" +
+	"\x04ends\x18\x03 \x01(\bR\x04ends\"\xd4\x03\n" +
 	"\x17PreviewApprovalResponse\x129\n" +
 	"\bapproval\x18\x01 \x01(\v2\x1d.twinledger.v1.ListedApprovalR\bapproval\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x1a\n" +
@@ -1763,7 +1984,29 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\aparties\x18\x06 \x03(\tR\aparties\x12\x1a\n" +
 	"\brequired\x18\a \x01(\rR\brequired\x12%\n" +
 	"\x0eunreadable_for\x18\b \x03(\tR\runreadableFor\x12'\n" +
-	"\x0fsimulated_alone\x18\t \x01(\bR\x0esimulatedAlone2\xd8\x05\n" +
+	"\x0fsimulated_alone\x18\t \x01(\bR\x0esimulatedAlone\x12<\n" +
+	"\n" +
+	"conditions\x18\n" +
+	" \x03(\v2\x1c.twinledger.v1.TwinConditionR\n" +
+	"conditions\"\xec\x02\n" +
+	"\rTwinCondition\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12'\n" +
+	"\x04twin\x18\x02 \x01(\v2\x13.twinledger.v1.TwinR\x04twin\x120\n" +
+	"\x06alarms\x18\x03 \x03(\v2\x18.twinledger.v1.OpenAlarmR\x06alarms\x12*\n" +
+	"\x11has_hidden_alarms\x18\x04 \x01(\bR\x0fhasHiddenAlarms\x12!\n" +
+	"\falarm_height\x18\x05 \x01(\x04R\valarmHeight\x12.\n" +
+	"\x13unchecked_before_us\x18\x06 \x01(\x03R\x11uncheckedBeforeUs\x12*\n" +
+	"\x11has_mirror_alarms\x18\a \x01(\bR\x0fhasMirrorAlarms\x12\x1d\n" +
+	"\n" +
+	"parts_left\x18\b \x03(\tR\tpartsLeft\x12\x1d\n" +
+	"\n" +
+	"stays_with\x18\t \x01(\tR\tstaysWith\"\x94\x01\n" +
+	"\tOpenAlarm\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x19\n" +
+	"\bfirst_us\x18\x03 \x01(\x03R\afirstUs\x12*\n" +
+	"\x05value\x18\x04 \x01(\v2\x14.twinledger.v1.ValueR\x05value\x12\x16\n" +
+	"\x06height\x18\x05 \x01(\x04R\x06height2\xd8\x05\n" +
 	"\x11ConsortiumService\x12Z\n" +
 	"\rGetConsortium\x12#.twinledger.v1.GetConsortiumRequest\x1a$.twinledger.v1.GetConsortiumResponse\x12Z\n" +
 	"\rListProposals\x12#.twinledger.v1.ListProposalsRequest\x1a$.twinledger.v1.ListProposalsResponse\x12]\n" +
@@ -1787,7 +2030,7 @@ func file_twinledger_v1_consortium_service_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_consortium_service_proto_rawDescData
 }
 
-var file_twinledger_v1_consortium_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_twinledger_v1_consortium_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_twinledger_v1_consortium_service_proto_goTypes = []any{
 	(*NodeRecord)(nil),              // 0: twinledger.v1.NodeRecord
 	(*Member)(nil),                  // 1: twinledger.v1.Member
@@ -1813,49 +2056,57 @@ var file_twinledger_v1_consortium_service_proto_goTypes = []any{
 	(*PreviewApprovalRequest)(nil),  // 21: twinledger.v1.PreviewApprovalRequest
 	(*BindingChange)(nil),           // 22: twinledger.v1.BindingChange
 	(*PreviewApprovalResponse)(nil), // 23: twinledger.v1.PreviewApprovalResponse
-	(*NodeCertificate)(nil),         // 24: twinledger.v1.NodeCertificate
-	(Role)(0),                       // 25: twinledger.v1.Role
-	(*Model)(nil),                   // 26: twinledger.v1.Model
-	(*Origin)(nil),                  // 27: twinledger.v1.Origin
-	(*SimulateResponse)(nil),        // 28: twinledger.v1.SimulateResponse
+	(*TwinCondition)(nil),           // 24: twinledger.v1.TwinCondition
+	(*OpenAlarm)(nil),               // 25: twinledger.v1.OpenAlarm
+	(*NodeCertificate)(nil),         // 26: twinledger.v1.NodeCertificate
+	(Role)(0),                       // 27: twinledger.v1.Role
+	(*Model)(nil),                   // 28: twinledger.v1.Model
+	(*Origin)(nil),                  // 29: twinledger.v1.Origin
+	(*SimulateResponse)(nil),        // 30: twinledger.v1.SimulateResponse
+	(*Twin)(nil),                    // 31: twinledger.v1.Twin
+	(*Value)(nil),                   // 32: twinledger.v1.Value
 }
 var file_twinledger_v1_consortium_service_proto_depIdxs = []int32{
-	24, // 0: twinledger.v1.NodeRecord.certificates:type_name -> twinledger.v1.NodeCertificate
+	26, // 0: twinledger.v1.NodeRecord.certificates:type_name -> twinledger.v1.NodeCertificate
 	0,  // 1: twinledger.v1.Member.nodes:type_name -> twinledger.v1.NodeRecord
-	25, // 2: twinledger.v1.IdentityRecord.role:type_name -> twinledger.v1.Role
+	27, // 2: twinledger.v1.IdentityRecord.role:type_name -> twinledger.v1.Role
 	1,  // 3: twinledger.v1.GetConsortiumResponse.members:type_name -> twinledger.v1.Member
 	7,  // 4: twinledger.v1.ListProposalsResponse.proposals:type_name -> twinledger.v1.ProposalRecord
 	2,  // 5: twinledger.v1.ListIdentitiesResponse.identities:type_name -> twinledger.v1.IdentityRecord
-	26, // 6: twinledger.v1.ModelRecord.model:type_name -> twinledger.v1.Model
-	27, // 7: twinledger.v1.ModelRecord.origin:type_name -> twinledger.v1.Origin
+	28, // 6: twinledger.v1.ModelRecord.model:type_name -> twinledger.v1.Model
+	29, // 7: twinledger.v1.ModelRecord.origin:type_name -> twinledger.v1.Origin
 	10, // 8: twinledger.v1.GetModelResponse.record:type_name -> twinledger.v1.ModelRecord
 	10, // 9: twinledger.v1.ListModelsResponse.records:type_name -> twinledger.v1.ModelRecord
 	16, // 10: twinledger.v1.ListRulesResponse.records:type_name -> twinledger.v1.RuleStateRecord
 	19, // 11: twinledger.v1.ListApprovalsResponse.approvals:type_name -> twinledger.v1.ListedApproval
 	19, // 12: twinledger.v1.PreviewApprovalResponse.approval:type_name -> twinledger.v1.ListedApproval
-	28, // 13: twinledger.v1.PreviewApprovalResponse.simulation:type_name -> twinledger.v1.SimulateResponse
+	30, // 13: twinledger.v1.PreviewApprovalResponse.simulation:type_name -> twinledger.v1.SimulateResponse
 	22, // 14: twinledger.v1.PreviewApprovalResponse.binding_changes:type_name -> twinledger.v1.BindingChange
-	3,  // 15: twinledger.v1.ConsortiumService.GetConsortium:input_type -> twinledger.v1.GetConsortiumRequest
-	5,  // 16: twinledger.v1.ConsortiumService.ListProposals:input_type -> twinledger.v1.ListProposalsRequest
-	8,  // 17: twinledger.v1.ConsortiumService.ListIdentities:input_type -> twinledger.v1.ListIdentitiesRequest
-	11, // 18: twinledger.v1.ConsortiumService.GetModel:input_type -> twinledger.v1.GetModelRequest
-	13, // 19: twinledger.v1.ConsortiumService.ListModels:input_type -> twinledger.v1.ListModelsRequest
-	15, // 20: twinledger.v1.ConsortiumService.ListRules:input_type -> twinledger.v1.ListRulesRequest
-	18, // 21: twinledger.v1.ConsortiumService.ListApprovals:input_type -> twinledger.v1.ListApprovalsRequest
-	21, // 22: twinledger.v1.ConsortiumService.PreviewApproval:input_type -> twinledger.v1.PreviewApprovalRequest
-	4,  // 23: twinledger.v1.ConsortiumService.GetConsortium:output_type -> twinledger.v1.GetConsortiumResponse
-	6,  // 24: twinledger.v1.ConsortiumService.ListProposals:output_type -> twinledger.v1.ListProposalsResponse
-	9,  // 25: twinledger.v1.ConsortiumService.ListIdentities:output_type -> twinledger.v1.ListIdentitiesResponse
-	12, // 26: twinledger.v1.ConsortiumService.GetModel:output_type -> twinledger.v1.GetModelResponse
-	14, // 27: twinledger.v1.ConsortiumService.ListModels:output_type -> twinledger.v1.ListModelsResponse
-	17, // 28: twinledger.v1.ConsortiumService.ListRules:output_type -> twinledger.v1.ListRulesResponse
-	20, // 29: twinledger.v1.ConsortiumService.ListApprovals:output_type -> twinledger.v1.ListApprovalsResponse
-	23, // 30: twinledger.v1.ConsortiumService.PreviewApproval:output_type -> twinledger.v1.PreviewApprovalResponse
-	23, // [23:31] is the sub-list for method output_type
-	15, // [15:23] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	24, // 15: twinledger.v1.PreviewApprovalResponse.conditions:type_name -> twinledger.v1.TwinCondition
+	31, // 16: twinledger.v1.TwinCondition.twin:type_name -> twinledger.v1.Twin
+	25, // 17: twinledger.v1.TwinCondition.alarms:type_name -> twinledger.v1.OpenAlarm
+	32, // 18: twinledger.v1.OpenAlarm.value:type_name -> twinledger.v1.Value
+	3,  // 19: twinledger.v1.ConsortiumService.GetConsortium:input_type -> twinledger.v1.GetConsortiumRequest
+	5,  // 20: twinledger.v1.ConsortiumService.ListProposals:input_type -> twinledger.v1.ListProposalsRequest
+	8,  // 21: twinledger.v1.ConsortiumService.ListIdentities:input_type -> twinledger.v1.ListIdentitiesRequest
+	11, // 22: twinledger.v1.ConsortiumService.GetModel:input_type -> twinledger.v1.GetModelRequest
+	13, // 23: twinledger.v1.ConsortiumService.ListModels:input_type -> twinledger.v1.ListModelsRequest
+	15, // 24: twinledger.v1.ConsortiumService.ListRules:input_type -> twinledger.v1.ListRulesRequest
+	18, // 25: twinledger.v1.ConsortiumService.ListApprovals:input_type -> twinledger.v1.ListApprovalsRequest
+	21, // 26: twinledger.v1.ConsortiumService.PreviewApproval:input_type -> twinledger.v1.PreviewApprovalRequest
+	4,  // 27: twinledger.v1.ConsortiumService.GetConsortium:output_type -> twinledger.v1.GetConsortiumResponse
+	6,  // 28: twinledger.v1.ConsortiumService.ListProposals:output_type -> twinledger.v1.ListProposalsResponse
+	9,  // 29: twinledger.v1.ConsortiumService.ListIdentities:output_type -> twinledger.v1.ListIdentitiesResponse
+	12, // 30: twinledger.v1.ConsortiumService.GetModel:output_type -> twinledger.v1.GetModelResponse
+	14, // 31: twinledger.v1.ConsortiumService.ListModels:output_type -> twinledger.v1.ListModelsResponse
+	17, // 32: twinledger.v1.ConsortiumService.ListRules:output_type -> twinledger.v1.ListRulesResponse
+	20, // 33: twinledger.v1.ConsortiumService.ListApprovals:output_type -> twinledger.v1.ListApprovalsResponse
+	23, // 34: twinledger.v1.ConsortiumService.PreviewApproval:output_type -> twinledger.v1.PreviewApprovalResponse
+	27, // [27:35] is the sub-list for method output_type
+	19, // [19:27] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_consortium_service_proto_init() }
@@ -1868,13 +2119,14 @@ func file_twinledger_v1_consortium_service_proto_init() {
 	file_twinledger_v1_model_proto_init()
 	file_twinledger_v1_operation_proto_init()
 	file_twinledger_v1_twin_service_proto_init()
+	file_twinledger_v1_value_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_consortium_service_proto_rawDesc), len(file_twinledger_v1_consortium_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -41,6 +41,7 @@ type Propose struct {
 	//	*Propose_ChangeRules
 	//	*Propose_ChangeProtocol
 	//	*Propose_GrantNamespaces
+	//	*Propose_ReleaseSignOffs
 	Change        isPropose_Change `protobuf_oneof:"change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -142,6 +143,15 @@ func (x *Propose) GetGrantNamespaces() *GrantNamespaces {
 	return nil
 }
 
+func (x *Propose) GetReleaseSignOffs() *ReleaseSignOffs {
+	if x != nil {
+		if x, ok := x.Change.(*Propose_ReleaseSignOffs); ok {
+			return x.ReleaseSignOffs
+		}
+	}
+	return nil
+}
+
 type isPropose_Change interface {
 	isPropose_Change()
 }
@@ -171,6 +181,11 @@ type Propose_GrantNamespaces struct {
 	GrantNamespaces *GrantNamespaces `protobuf:"bytes,14,opt,name=grant_namespaces,json=grantNamespaces,proto3,oneof"`
 }
 
+type Propose_ReleaseSignOffs struct {
+	// Protocol 3. Lets sign-offs be replaced without a removed member.
+	ReleaseSignOffs *ReleaseSignOffs `protobuf:"bytes,15,opt,name=release_sign_offs,json=releaseSignOffs,proto3,oneof"`
+}
+
 func (*Propose_AdmitMember) isPropose_Change() {}
 
 func (*Propose_RemoveMember) isPropose_Change() {}
@@ -180,6 +195,8 @@ func (*Propose_ChangeRules) isPropose_Change() {}
 func (*Propose_ChangeProtocol) isPropose_Change() {}
 
 func (*Propose_GrantNamespaces) isPropose_Change() {}
+
+func (*Propose_ReleaseSignOffs) isPropose_Change() {}
 
 // Admits a member.
 type AdmitMember struct {
@@ -493,6 +510,52 @@ func (x *GrantNamespaces) GetMember() string {
 	return ""
 }
 
+// Lets the remaining parties of each sign-off replace or delete it without a removed member.
+type ReleaseSignOffs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the removed member.
+	Member        string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseSignOffs) Reset() {
+	*x = ReleaseSignOffs{}
+	mi := &file_twinledger_v1_governance_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseSignOffs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseSignOffs) ProtoMessage() {}
+
+func (x *ReleaseSignOffs) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_governance_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseSignOffs.ProtoReflect.Descriptor instead.
+func (*ReleaseSignOffs) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReleaseSignOffs) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
 // Approves or rejects a proposal for the author's member; once for each member.
 type Vote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -508,7 +571,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[7]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +583,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[7]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +596,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{7}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Vote) GetProposal() uint64 {
@@ -568,7 +631,7 @@ type Withdraw struct {
 
 func (x *Withdraw) Reset() {
 	*x = Withdraw{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[8]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +643,7 @@ func (x *Withdraw) String() string {
 func (*Withdraw) ProtoMessage() {}
 
 func (x *Withdraw) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[8]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +656,7 @@ func (x *Withdraw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Withdraw.ProtoReflect.Descriptor instead.
 func (*Withdraw) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{8}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Withdraw) GetProposal() uint64 {
@@ -632,7 +695,7 @@ type UpdateNode struct {
 
 func (x *UpdateNode) Reset() {
 	*x = UpdateNode{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[9]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +707,7 @@ func (x *UpdateNode) String() string {
 func (*UpdateNode) ProtoMessage() {}
 
 func (x *UpdateNode) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[9]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +720,7 @@ func (x *UpdateNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNode.ProtoReflect.Descriptor instead.
 func (*UpdateNode) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{9}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateNode) GetNodeId() string {
@@ -745,7 +808,7 @@ type Endorsement struct {
 
 func (x *Endorsement) Reset() {
 	*x = Endorsement{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[10]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +820,7 @@ func (x *Endorsement) String() string {
 func (*Endorsement) ProtoMessage() {}
 
 func (x *Endorsement) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[10]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +833,7 @@ func (x *Endorsement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endorsement.ProtoReflect.Descriptor instead.
 func (*Endorsement) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{10}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Endorsement) GetAdmin() string {
@@ -800,7 +863,7 @@ type NodeCertificate struct {
 
 func (x *NodeCertificate) Reset() {
 	*x = NodeCertificate{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[11]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +875,7 @@ func (x *NodeCertificate) String() string {
 func (*NodeCertificate) ProtoMessage() {}
 
 func (x *NodeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[11]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +888,7 @@ func (x *NodeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCertificate.ProtoReflect.Descriptor instead.
 func (*NodeCertificate) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{11}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeCertificate) GetDer() []byte {
@@ -859,7 +922,7 @@ type ReplaceNode struct {
 
 func (x *ReplaceNode) Reset() {
 	*x = ReplaceNode{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[12]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +934,7 @@ func (x *ReplaceNode) String() string {
 func (*ReplaceNode) ProtoMessage() {}
 
 func (x *ReplaceNode) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[12]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +947,7 @@ func (x *ReplaceNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNode.ProtoReflect.Descriptor instead.
 func (*ReplaceNode) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{12}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReplaceNode) GetNodeId() string {
@@ -920,7 +983,7 @@ type SubmitEvidence struct {
 
 func (x *SubmitEvidence) Reset() {
 	*x = SubmitEvidence{}
-	mi := &file_twinledger_v1_governance_proto_msgTypes[13]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +995,7 @@ func (x *SubmitEvidence) String() string {
 func (*SubmitEvidence) ProtoMessage() {}
 
 func (x *SubmitEvidence) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_governance_proto_msgTypes[13]
+	mi := &file_twinledger_v1_governance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1008,7 @@ func (x *SubmitEvidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitEvidence.ProtoReflect.Descriptor instead.
 func (*SubmitEvidence) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{13}
+	return file_twinledger_v1_governance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitEvidence) GetEvidence() []byte {
@@ -959,7 +1022,7 @@ var File_twinledger_v1_governance_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_governance_proto_rawDesc = "" +
 	"\n" +
-	"\x1etwinledger/v1/governance.proto\x12\rtwinledger.v1\"\xa0\x03\n" +
+	"\x1etwinledger/v1/governance.proto\x12\rtwinledger.v1\"\xee\x03\n" +
 	"\aPropose\x12\x16\n" +
 	"\x06ground\x18\x01 \x01(\fR\x06ground\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12?\n" +
@@ -968,7 +1031,8 @@ const file_twinledger_v1_governance_proto_rawDesc = "" +
 	"\rremove_member\x18\v \x01(\v2\x1b.twinledger.v1.RemoveMemberH\x00R\fremoveMember\x12?\n" +
 	"\fchange_rules\x18\f \x01(\v2\x1a.twinledger.v1.ChangeRulesH\x00R\vchangeRules\x12H\n" +
 	"\x0fchange_protocol\x18\r \x01(\v2\x1d.twinledger.v1.ChangeProtocolH\x00R\x0echangeProtocol\x12K\n" +
-	"\x10grant_namespaces\x18\x0e \x01(\v2\x1e.twinledger.v1.GrantNamespacesH\x00R\x0fgrantNamespacesB\b\n" +
+	"\x10grant_namespaces\x18\x0e \x01(\v2\x1e.twinledger.v1.GrantNamespacesH\x00R\x0fgrantNamespaces\x12L\n" +
+	"\x11release_sign_offs\x18\x0f \x01(\v2\x1e.twinledger.v1.ReleaseSignOffsH\x00R\x0freleaseSignOffsB\b\n" +
 	"\x06change\"*\n" +
 	"\vAdmitMember\x12\x1b\n" +
 	"\tjoin_file\x18\x01 \x01(\fR\bjoinFile\"&\n" +
@@ -987,7 +1051,9 @@ const file_twinledger_v1_governance_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\tR\n" +
 	"namespaces\x12\x16\n" +
-	"\x06member\x18\x02 \x01(\tR\x06member\"P\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\")\n" +
+	"\x0fReleaseSignOffs\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\"P\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bproposal\x18\x01 \x01(\x04R\bproposal\x12\x12\n" +
 	"\x04plan\x18\x02 \x01(\fR\x04plan\x12\x18\n" +
@@ -1039,7 +1105,7 @@ func file_twinledger_v1_governance_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_governance_proto_rawDescData
 }
 
-var file_twinledger_v1_governance_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_twinledger_v1_governance_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_twinledger_v1_governance_proto_goTypes = []any{
 	(*Propose)(nil),         // 0: twinledger.v1.Propose
 	(*AdmitMember)(nil),     // 1: twinledger.v1.AdmitMember
@@ -1048,13 +1114,14 @@ var file_twinledger_v1_governance_proto_goTypes = []any{
 	(*RuleValue)(nil),       // 4: twinledger.v1.RuleValue
 	(*ChangeProtocol)(nil),  // 5: twinledger.v1.ChangeProtocol
 	(*GrantNamespaces)(nil), // 6: twinledger.v1.GrantNamespaces
-	(*Vote)(nil),            // 7: twinledger.v1.Vote
-	(*Withdraw)(nil),        // 8: twinledger.v1.Withdraw
-	(*UpdateNode)(nil),      // 9: twinledger.v1.UpdateNode
-	(*Endorsement)(nil),     // 10: twinledger.v1.Endorsement
-	(*NodeCertificate)(nil), // 11: twinledger.v1.NodeCertificate
-	(*ReplaceNode)(nil),     // 12: twinledger.v1.ReplaceNode
-	(*SubmitEvidence)(nil),  // 13: twinledger.v1.SubmitEvidence
+	(*ReleaseSignOffs)(nil), // 7: twinledger.v1.ReleaseSignOffs
+	(*Vote)(nil),            // 8: twinledger.v1.Vote
+	(*Withdraw)(nil),        // 9: twinledger.v1.Withdraw
+	(*UpdateNode)(nil),      // 10: twinledger.v1.UpdateNode
+	(*Endorsement)(nil),     // 11: twinledger.v1.Endorsement
+	(*NodeCertificate)(nil), // 12: twinledger.v1.NodeCertificate
+	(*ReplaceNode)(nil),     // 13: twinledger.v1.ReplaceNode
+	(*SubmitEvidence)(nil),  // 14: twinledger.v1.SubmitEvidence
 }
 var file_twinledger_v1_governance_proto_depIdxs = []int32{
 	1,  // 0: twinledger.v1.Propose.admit_member:type_name -> twinledger.v1.AdmitMember
@@ -1062,16 +1129,17 @@ var file_twinledger_v1_governance_proto_depIdxs = []int32{
 	3,  // 2: twinledger.v1.Propose.change_rules:type_name -> twinledger.v1.ChangeRules
 	5,  // 3: twinledger.v1.Propose.change_protocol:type_name -> twinledger.v1.ChangeProtocol
 	6,  // 4: twinledger.v1.Propose.grant_namespaces:type_name -> twinledger.v1.GrantNamespaces
-	4,  // 5: twinledger.v1.ChangeRules.rules:type_name -> twinledger.v1.RuleValue
-	4,  // 6: twinledger.v1.ChangeRules.limits:type_name -> twinledger.v1.RuleValue
-	11, // 7: twinledger.v1.UpdateNode.add_certificate:type_name -> twinledger.v1.NodeCertificate
-	10, // 8: twinledger.v1.UpdateNode.endorsement:type_name -> twinledger.v1.Endorsement
-	10, // 9: twinledger.v1.ReplaceNode.endorsement:type_name -> twinledger.v1.Endorsement
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	7,  // 5: twinledger.v1.Propose.release_sign_offs:type_name -> twinledger.v1.ReleaseSignOffs
+	4,  // 6: twinledger.v1.ChangeRules.rules:type_name -> twinledger.v1.RuleValue
+	4,  // 7: twinledger.v1.ChangeRules.limits:type_name -> twinledger.v1.RuleValue
+	12, // 8: twinledger.v1.UpdateNode.add_certificate:type_name -> twinledger.v1.NodeCertificate
+	11, // 9: twinledger.v1.UpdateNode.endorsement:type_name -> twinledger.v1.Endorsement
+	11, // 10: twinledger.v1.ReplaceNode.endorsement:type_name -> twinledger.v1.Endorsement
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_governance_proto_init() }
@@ -1085,15 +1153,16 @@ func file_twinledger_v1_governance_proto_init() {
 		(*Propose_ChangeRules)(nil),
 		(*Propose_ChangeProtocol)(nil),
 		(*Propose_GrantNamespaces)(nil),
+		(*Propose_ReleaseSignOffs)(nil),
 	}
-	file_twinledger_v1_governance_proto_msgTypes[9].OneofWrappers = []any{}
+	file_twinledger_v1_governance_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_governance_proto_rawDesc), len(file_twinledger_v1_governance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

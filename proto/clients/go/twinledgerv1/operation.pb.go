@@ -196,6 +196,8 @@ type Operation struct {
 	//	*Operation_CommitSegment
 	//	*Operation_SealDay
 	//	*Operation_AnswerSeal
+	//	*Operation_HandOver
+	//	*Operation_ReportCustody
 	Kind          isOperation_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -670,6 +672,24 @@ func (x *Operation) GetAnswerSeal() *AnswerSeal {
 	return nil
 }
 
+func (x *Operation) GetHandOver() *HandOver {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_HandOver); ok {
+			return x.HandOver
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetReportCustody() *ReportCustody {
+	if x != nil {
+		if x, ok := x.Kind.(*Operation_ReportCustody); ok {
+			return x.ReportCustody
+		}
+	}
+	return nil
+}
+
 type isOperation_Kind interface {
 	isOperation_Kind()
 }
@@ -914,6 +934,16 @@ type Operation_AnswerSeal struct {
 	AnswerSeal *AnswerSeal `protobuf:"bytes,116,opt,name=answer_seal,json=answerSeal,proto3,oneof"`
 }
 
+type Operation_HandOver struct {
+	// Protocol 3. Makes another member a twin's custodian.
+	HandOver *HandOver `protobuf:"bytes,120,opt,name=hand_over,json=handOver,proto3,oneof"`
+}
+
+type Operation_ReportCustody struct {
+	// Protocol 3. Records that a twin's custodian has lost it, or does not answer.
+	ReportCustody *ReportCustody `protobuf:"bytes,121,opt,name=report_custody,json=reportCustody,proto3,oneof"`
+}
+
 func (*Operation_CreateTwin) isOperation_Kind() {}
 
 func (*Operation_UpdateTwin) isOperation_Kind() {}
@@ -1009,6 +1039,10 @@ func (*Operation_CommitSegment) isOperation_Kind() {}
 func (*Operation_SealDay) isOperation_Kind() {}
 
 func (*Operation_AnswerSeal) isOperation_Kind() {}
+
+func (*Operation_HandOver) isOperation_Kind() {}
+
+func (*Operation_ReportCustody) isOperation_Kind() {}
 
 // Creates a twin, owned by the member of the transaction's first author. Its version becomes 1.
 type CreateTwin struct {
@@ -2358,7 +2392,12 @@ type TransferTwin struct {
 	NewOwner string `protobuf:"bytes,4,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"`
 	// Protocol 2. The versions of exactly the rules that follow the twin, ascending: acme/warranty@1.
 	// If there are any, an admin or a delegate of the new owner must sign.
-	Rules         []string `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	Rules []string `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Protocol 3. The seller, who must be the custodian, stays it. Otherwise a thing that the seller has
+	// goes to the buyer.
+	KeepsCustody bool `protobuf:"varint,6,opt,name=keeps_custody,json=keepsCustody,proto3" json:"keeps_custody,omitempty"`
+	// Protocol 3. Must be true exactly if one of the rules writes without a grant.
+	GrantsWrites  bool `protobuf:"varint,7,opt,name=grants_writes,json=grantsWrites,proto3" json:"grants_writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2426,6 +2465,20 @@ func (x *TransferTwin) GetRules() []string {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *TransferTwin) GetKeepsCustody() bool {
+	if x != nil {
+		return x.KeepsCustody
+	}
+	return false
+}
+
+func (x *TransferTwin) GetGrantsWrites() bool {
+	if x != nil {
+		return x.GrantsWrites
+	}
+	return false
 }
 
 // Asks a twin's devices to do something. Needs command at command/NAME. Raises the twin's version
@@ -2865,7 +2918,9 @@ type Approve struct {
 	// The approval's number.
 	Approval uint64 `protobuf:"varint,1,opt,name=approval,proto3" json:"approval,omitempty"`
 	// The hash of what is approved, 32 bytes: docs/formats, "Approvals".
-	Hash          []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	Hash []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	// Protocol 3. The approver's reservation, such as "lid dented": at most 1,000 bytes.
+	Reservation   string `protobuf:"bytes,3,opt,name=reservation,proto3" json:"reservation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2912,6 +2967,13 @@ func (x *Approve) GetHash() []byte {
 		return x.Hash
 	}
 	return nil
+}
+
+func (x *Approve) GetReservation() string {
+	if x != nil {
+		return x.Reservation
+	}
+	return ""
 }
 
 // Declines for one party of an approval, as the first author. The asker withdraws it instead, and so
@@ -2983,7 +3045,7 @@ var File_twinledger_v1_operation_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtwinledger/v1/operation.proto\x12\rtwinledger.v1\x1a\x1atwinledger/v1/access.proto\x1a\x1btwinledger/v1/content.proto\x1a\x1etwinledger/v1/governance.proto\x1a\x19twinledger/v1/model.proto\x1a\"twinledger/v1/private_series.proto\x1a\x18twinledger/v1/rule.proto\x1a\x1dtwinledger/v1/telemetry.proto\x1a\x19twinledger/v1/value.proto\"\xcb\x17\n" +
+	"\x1dtwinledger/v1/operation.proto\x12\rtwinledger.v1\x1a\x1atwinledger/v1/access.proto\x1a\x1btwinledger/v1/content.proto\x1a\x1btwinledger/v1/custody.proto\x1a\x1etwinledger/v1/governance.proto\x1a\x19twinledger/v1/model.proto\x1a\"twinledger/v1/private_series.proto\x1a\x18twinledger/v1/rule.proto\x1a\x1dtwinledger/v1/telemetry.proto\x1a\x19twinledger/v1/value.proto\"\xca\x18\n" +
 	"\tOperation\x128\n" +
 	"\vcreate_twin\x18\x01 \x01(\v2\x19.twinledger.v1.CreateTwinH\x00R\x06create\x128\n" +
 	"\vupdate_twin\x18\x02 \x01(\v2\x19.twinledger.v1.UpdateTwinH\x00R\x06update\x12/\n" +
@@ -3042,7 +3104,9 @@ const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\x0ecommit_segment\x18r \x01(\v2\x1c.twinledger.v1.CommitSegmentH\x00R\rcommitSegment\x123\n" +
 	"\bseal_day\x18s \x01(\v2\x16.twinledger.v1.SealDayH\x00R\asealDay\x12<\n" +
 	"\vanswer_seal\x18t \x01(\v2\x19.twinledger.v1.AnswerSealH\x00R\n" +
-	"answerSealB\x06\n" +
+	"answerSeal\x126\n" +
+	"\thand_over\x18x \x01(\v2\x17.twinledger.v1.HandOverH\x00R\bhandOver\x12E\n" +
+	"\x0ereport_custody\x18y \x01(\v2\x1c.twinledger.v1.ReportCustodyH\x00R\rreportCustodyB\x06\n" +
 	"\x04kind\"\xb2\x01\n" +
 	"\n" +
 	"CreateTwin\x12\x17\n" +
@@ -3171,13 +3235,15 @@ const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\x0eobserved_at_us\x18\x03 \x01(\x03H\x01R\fobservedAtUs\x88\x01\x01\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04pathB\x13\n" +
 	"\x11_expected_versionB\x11\n" +
-	"\x0f_observed_at_us\"\xdd\x01\n" +
+	"\x0f_observed_at_us\"\xa7\x02\n" +
 	"\fTransferTwin\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12.\n" +
 	"\x10expected_version\x18\x02 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12)\n" +
 	"\x0eobserved_at_us\x18\x03 \x01(\x03H\x01R\fobservedAtUs\x88\x01\x01\x12\x1b\n" +
 	"\tnew_owner\x18\x04 \x01(\tR\bnewOwner\x12\x14\n" +
-	"\x05rules\x18\x05 \x03(\tR\x05rulesB\x13\n" +
+	"\x05rules\x18\x05 \x03(\tR\x05rules\x12#\n" +
+	"\rkeeps_custody\x18\x06 \x01(\bR\fkeepsCustody\x12#\n" +
+	"\rgrants_writes\x18\a \x01(\bR\fgrantsWritesB\x13\n" +
 	"\x11_expected_versionB\x11\n" +
 	"\x0f_observed_at_us\"\xdd\x01\n" +
 	"\vSendCommand\x12\x17\n" +
@@ -3214,10 +3280,11 @@ const file_twinledger_v1_operation_proto_rawDesc = "" +
 	"\brequired\x18\x04 \x01(\rR\brequired\x128\n" +
 	"\n" +
 	"operations\x18\x05 \x03(\v2\x18.twinledger.v1.OperationR\n" +
-	"operations\"9\n" +
+	"operations\"[\n" +
 	"\aApprove\x12\x1a\n" +
 	"\bapproval\x18\x01 \x01(\x04R\bapproval\x12\x12\n" +
-	"\x04hash\x18\x02 \x01(\fR\x04hash\"Q\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\x12 \n" +
+	"\vreservation\x18\x03 \x01(\tR\vreservation\"Q\n" +
 	"\aDecline\x12\x1a\n" +
 	"\bapproval\x18\x01 \x01(\x04R\bapproval\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x16\n" +
@@ -3302,11 +3369,13 @@ var file_twinledger_v1_operation_proto_goTypes = []any{
 	(*CommitSegment)(nil),    // 49: twinledger.v1.CommitSegment
 	(*SealDay)(nil),          // 50: twinledger.v1.SealDay
 	(*AnswerSeal)(nil),       // 51: twinledger.v1.AnswerSeal
-	(*Value)(nil),            // 52: twinledger.v1.Value
-	(*Endorsement)(nil),      // 53: twinledger.v1.Endorsement
-	(*AccessRule)(nil),       // 54: twinledger.v1.AccessRule
-	(Effect)(0),              // 55: twinledger.v1.Effect
-	(*SignOff)(nil),          // 56: twinledger.v1.SignOff
+	(*HandOver)(nil),         // 52: twinledger.v1.HandOver
+	(*ReportCustody)(nil),    // 53: twinledger.v1.ReportCustody
+	(*Value)(nil),            // 54: twinledger.v1.Value
+	(*Endorsement)(nil),      // 55: twinledger.v1.Endorsement
+	(*AccessRule)(nil),       // 56: twinledger.v1.AccessRule
+	(Effect)(0),              // 57: twinledger.v1.Effect
+	(*SignOff)(nil),          // 58: twinledger.v1.SignOff
 }
 var file_twinledger_v1_operation_proto_depIdxs = []int32{
 	3,  // 0: twinledger.v1.Operation.create_twin:type_name -> twinledger.v1.CreateTwin
@@ -3357,30 +3426,32 @@ var file_twinledger_v1_operation_proto_depIdxs = []int32{
 	49, // 45: twinledger.v1.Operation.commit_segment:type_name -> twinledger.v1.CommitSegment
 	50, // 46: twinledger.v1.Operation.seal_day:type_name -> twinledger.v1.SealDay
 	51, // 47: twinledger.v1.Operation.answer_seal:type_name -> twinledger.v1.AnswerSeal
-	5,  // 48: twinledger.v1.CreateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	5,  // 49: twinledger.v1.UpdateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	0,  // 50: twinledger.v1.PropertyChange.section:type_name -> twinledger.v1.Section
-	52, // 51: twinledger.v1.PropertyChange.set:type_name -> twinledger.v1.Value
-	52, // 52: twinledger.v1.PropertyChange.increment:type_name -> twinledger.v1.Value
-	52, // 53: twinledger.v1.Relate.properties:type_name -> twinledger.v1.Value
-	5,  // 54: twinledger.v1.MigrateTwin.changes:type_name -> twinledger.v1.PropertyChange
-	52, // 55: twinledger.v1.RaiseEvent.value:type_name -> twinledger.v1.Value
-	1,  // 56: twinledger.v1.AdmitIdentity.role:type_name -> twinledger.v1.Role
-	53, // 57: twinledger.v1.AdmitIdentity.endorsement:type_name -> twinledger.v1.Endorsement
-	53, // 58: twinledger.v1.RotateKey.endorsement:type_name -> twinledger.v1.Endorsement
-	54, // 59: twinledger.v1.PutAccessRule.rule:type_name -> twinledger.v1.AccessRule
-	55, // 60: twinledger.v1.DeleteAccessRule.effect:type_name -> twinledger.v1.Effect
-	56, // 61: twinledger.v1.PutSignOff.sign_off:type_name -> twinledger.v1.SignOff
-	52, // 62: twinledger.v1.SendCommand.value:type_name -> twinledger.v1.Value
-	52, // 63: twinledger.v1.AnswerCommand.result:type_name -> twinledger.v1.Value
-	54, // 64: twinledger.v1.PutFleetRule.rule:type_name -> twinledger.v1.AccessRule
-	55, // 65: twinledger.v1.DeleteFleetRule.effect:type_name -> twinledger.v1.Effect
-	2,  // 66: twinledger.v1.AskApproval.operations:type_name -> twinledger.v1.Operation
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	52, // 48: twinledger.v1.Operation.hand_over:type_name -> twinledger.v1.HandOver
+	53, // 49: twinledger.v1.Operation.report_custody:type_name -> twinledger.v1.ReportCustody
+	5,  // 50: twinledger.v1.CreateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	5,  // 51: twinledger.v1.UpdateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	0,  // 52: twinledger.v1.PropertyChange.section:type_name -> twinledger.v1.Section
+	54, // 53: twinledger.v1.PropertyChange.set:type_name -> twinledger.v1.Value
+	54, // 54: twinledger.v1.PropertyChange.increment:type_name -> twinledger.v1.Value
+	54, // 55: twinledger.v1.Relate.properties:type_name -> twinledger.v1.Value
+	5,  // 56: twinledger.v1.MigrateTwin.changes:type_name -> twinledger.v1.PropertyChange
+	54, // 57: twinledger.v1.RaiseEvent.value:type_name -> twinledger.v1.Value
+	1,  // 58: twinledger.v1.AdmitIdentity.role:type_name -> twinledger.v1.Role
+	55, // 59: twinledger.v1.AdmitIdentity.endorsement:type_name -> twinledger.v1.Endorsement
+	55, // 60: twinledger.v1.RotateKey.endorsement:type_name -> twinledger.v1.Endorsement
+	56, // 61: twinledger.v1.PutAccessRule.rule:type_name -> twinledger.v1.AccessRule
+	57, // 62: twinledger.v1.DeleteAccessRule.effect:type_name -> twinledger.v1.Effect
+	58, // 63: twinledger.v1.PutSignOff.sign_off:type_name -> twinledger.v1.SignOff
+	54, // 64: twinledger.v1.SendCommand.value:type_name -> twinledger.v1.Value
+	54, // 65: twinledger.v1.AnswerCommand.result:type_name -> twinledger.v1.Value
+	56, // 66: twinledger.v1.PutFleetRule.rule:type_name -> twinledger.v1.AccessRule
+	57, // 67: twinledger.v1.DeleteFleetRule.effect:type_name -> twinledger.v1.Effect
+	2,  // 68: twinledger.v1.AskApproval.operations:type_name -> twinledger.v1.Operation
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_operation_proto_init() }
@@ -3390,6 +3461,7 @@ func file_twinledger_v1_operation_proto_init() {
 	}
 	file_twinledger_v1_access_proto_init()
 	file_twinledger_v1_content_proto_init()
+	file_twinledger_v1_custody_proto_init()
 	file_twinledger_v1_governance_proto_init()
 	file_twinledger_v1_model_proto_init()
 	file_twinledger_v1_private_series_proto_init()
@@ -3445,6 +3517,8 @@ func file_twinledger_v1_operation_proto_init() {
 		(*Operation_CommitSegment)(nil),
 		(*Operation_SealDay)(nil),
 		(*Operation_AnswerSeal)(nil),
+		(*Operation_HandOver)(nil),
+		(*Operation_ReportCustody)(nil),
 	}
 	file_twinledger_v1_operation_proto_msgTypes[1].OneofWrappers = []any{}
 	file_twinledger_v1_operation_proto_msgTypes[2].OneofWrappers = []any{}

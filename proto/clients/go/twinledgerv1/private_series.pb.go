@@ -31,7 +31,8 @@ type BindSeries struct {
 	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
 	// The series, strictly ascending.
 	Series []string `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
-	// Who may read them, strictly ascending: subjects as in PutContent, or all. One is of the owner.
+	// Who may read them, strictly ascending: subjects as in PutContent, all, custodian or
+	// custodian:ROLE. One is of the owner.
 	Readers []string `protobuf:"bytes,3,rep,name=readers,proto3" json:"readers,omitempty"`
 	// How many days after its end a day's samples are destroyed. 0: never.
 	KeepDays uint32 `protobuf:"varint,4,opt,name=keep_days,json=keepDays,proto3" json:"keep_days,omitempty"`

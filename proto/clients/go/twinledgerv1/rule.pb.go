@@ -360,9 +360,15 @@ type SecondEdition struct {
 	// Whether it goes on binding a twin that is transferred or migrated.
 	Follows bool `protobuf:"varint,2,opt,name=follows,proto3" json:"follows,omitempty"`
 	// The members whose admin or delegate must agree to its end: at most 4, distinct and ascending.
-	Parties       []string `protobuf:"bytes,3,rep,name=parties,proto3" json:"parties,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Parties []string `protobuf:"bytes,3,rep,name=parties,proto3" json:"parties,omitempty"`
+	// Protocol 3. What only the parties together may change on the twins that it binds: some of
+	// alarms, readings, results and settings, distinct and ascending. See docs/contracts.md.
+	Protects []string `protobuf:"bytes,4,rep,name=protects,proto3" json:"protects,omitempty"`
+	// Protocol 3. Whether it sets the properties that it names on the twins that it binds, whatever
+	// their access rules say. Whoever accepts it or buys such a twin must set grants_writes.
+	WritesWithoutGrant bool `protobuf:"varint,5,opt,name=writes_without_grant,json=writesWithoutGrant,proto3" json:"writes_without_grant,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SecondEdition) Reset() {
@@ -414,6 +420,20 @@ func (x *SecondEdition) GetParties() []string {
 		return x.Parties
 	}
 	return nil
+}
+
+func (x *SecondEdition) GetProtects() []string {
+	if x != nil {
+		return x.Protects
+	}
+	return nil
+}
+
+func (x *SecondEdition) GetWritesWithoutGrant() bool {
+	if x != nil {
+		return x.WritesWithoutGrant
+	}
+	return false
 }
 
 // A property and the expression that gives its value.
@@ -1021,7 +1041,9 @@ type AcceptRule struct {
 	// The rule's full name, member/name.
 	Rule string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
 	// The version.
-	Version       uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// Protocol 3. Must be true exactly if the version writes without a grant.
+	GrantsWrites  bool `protobuf:"varint,3,opt,name=grants_writes,json=grantsWrites,proto3" json:"grants_writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1068,6 +1090,13 @@ func (x *AcceptRule) GetVersion() uint32 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *AcceptRule) GetGrantsWrites() bool {
+	if x != nil {
+		return x.GrantsWrites
+	}
+	return false
 }
 
 // Frees the twins of the first author's member from a rule, except those that it followed.
@@ -1270,11 +1299,13 @@ const file_twinledger_v1_rule_proto_rawDesc = "" +
 	"\x06second\x18\a \x01(\v2\x1c.twinledger.v1.SecondEditionH\x02R\x06secondB\a\n" +
 	"\x05scopeB\x06\n" +
 	"\x04kindB\t\n" +
-	"\aedition\"_\n" +
+	"\aedition\"\xad\x01\n" +
 	"\rSecondEdition\x12\x1a\n" +
 	"\bsubtypes\x18\x01 \x01(\bR\bsubtypes\x12\x18\n" +
 	"\afollows\x18\x02 \x01(\bR\afollows\x12\x18\n" +
-	"\aparties\x18\x03 \x03(\tR\aparties\"Q\n" +
+	"\aparties\x18\x03 \x03(\tR\aparties\x12\x1a\n" +
+	"\bprotects\x18\x04 \x03(\tR\bprotects\x120\n" +
+	"\x14writes_without_grant\x18\x05 \x01(\bR\x12writesWithoutGrant\"Q\n" +
 	"\n" +
 	"Assignment\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12/\n" +
@@ -1321,11 +1352,12 @@ const file_twinledger_v1_rule_proto_rawDesc = "" +
 	"definition\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
-	"offered_to\x18\x03 \x03(\tR\tofferedTo\":\n" +
+	"offered_to\x18\x03 \x03(\tR\tofferedTo\"_\n" +
 	"\n" +
 	"AcceptRule\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\rR\aversion\"A\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\x12#\n" +
+	"\rgrants_writes\x18\x03 \x01(\bR\fgrantsWrites\"A\n" +
 	"\vDisableRule\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1e\n" +
 	"\n" +

@@ -2548,7 +2548,9 @@ type GetAccessResponse struct {
 	Height uint64 `protobuf:"varint,5,opt,name=height,proto3" json:"height,omitempty"`
 	// Protocol 2. The owner's fleet rules that apply to the twin, in the order of path, subject,
 	// effect and model.
-	FleetRules    []*FleetRule `protobuf:"bytes,6,rep,name=fleet_rules,json=fleetRules,proto3" json:"fleet_rules,omitempty"`
+	FleetRules []*FleetRule `protobuf:"bytes,6,rep,name=fleet_rules,json=fleetRules,proto3" json:"fleet_rules,omitempty"`
+	// Protocol 3. The member that has the twin's thing, if that is not its owner.
+	Custodian     string `protobuf:"bytes,7,opt,name=custodian,proto3" json:"custodian,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2623,6 +2625,13 @@ func (x *GetAccessResponse) GetFleetRules() []*FleetRule {
 		return x.FleetRules
 	}
 	return nil
+}
+
+func (x *GetAccessResponse) GetCustodian() string {
+	if x != nil {
+		return x.Custodian
+	}
+	return ""
 }
 
 // A member's access rule for all its twins of a model.
@@ -3365,7 +3374,13 @@ type PrivateSeriesRecord_Binding struct {
 	// The height that erased it.
 	Erased uint64 `protobuf:"varint,10,opt,name=erased,proto3" json:"erased,omitempty"`
 	// The first height after it began at which the twin was transferred.
-	Sold          uint64 `protobuf:"varint,11,opt,name=sold,proto3" json:"sold,omitempty"`
+	Sold uint64 `protobuf:"varint,11,opt,name=sold,proto3" json:"sold,omitempty"`
+	// The readers as they were named, while one of them is `custodian`; else empty.
+	Named []string `protobuf:"bytes,12,rep,name=named,proto3" json:"named,omitempty"`
+	// The member for which that reader stood; empty if it was not named.
+	Custodian string `protobuf:"bytes,13,opt,name=custodian,proto3" json:"custodian,omitempty"`
+	// If a hand-over ended it: up to when it was taking samples by then; else 0.
+	HandedUs      int64 `protobuf:"varint,14,opt,name=handed_us,json=handedUs,proto3" json:"handed_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3473,6 +3488,27 @@ func (x *PrivateSeriesRecord_Binding) GetErased() uint64 {
 func (x *PrivateSeriesRecord_Binding) GetSold() uint64 {
 	if x != nil {
 		return x.Sold
+	}
+	return 0
+}
+
+func (x *PrivateSeriesRecord_Binding) GetNamed() []string {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
+func (x *PrivateSeriesRecord_Binding) GetCustodian() string {
+	if x != nil {
+		return x.Custodian
+	}
+	return ""
+}
+
+func (x *PrivateSeriesRecord_Binding) GetHandedUs() int64 {
+	if x != nil {
+		return x.HandedUs
 	}
 	return 0
 }
@@ -3613,12 +3649,12 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\bcommands\x18\v \x03(\v2\x16.twinledger.v1.CommandR\bcommands\x128\n" +
 	"\bcontents\x18\f \x03(\v2\x1c.twinledger.v1.ContentRecordR\bcontents\x12I\n" +
 	"\x0eprivate_series\x18\r \x03(\v2\".twinledger.v1.PrivateSeriesRecordR\rprivateSeries\x12\x18\n" +
-	"\apartial\x18\x14 \x01(\bR\apartial\"\xb0\x04\n" +
+	"\apartial\x18\x14 \x01(\bR\apartial\"\x81\x05\n" +
 	"\x13PrivateSeriesRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12F\n" +
 	"\bbindings\x18\x03 \x03(\v2*.twinledger.v1.PrivateSeriesRecord.BindingR\bbindings\x12-\n" +
-	"\x06origin\x18\x04 \x01(\v2\x15.twinledger.v1.OriginR\x06origin\x1a\xba\x02\n" +
+	"\x06origin\x18\x04 \x01(\v2\x15.twinledger.v1.OriginR\x06origin\x1a\x8b\x03\n" +
 	"\aBinding\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\areaders\x18\x02 \x03(\tR\areaders\x12\x1b\n" +
@@ -3631,7 +3667,10 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\aremoved\x18\t \x03(\v2*.twinledger.v1.PrivateSeriesRecord.RemovalR\aremoved\x12\x16\n" +
 	"\x06erased\x18\n" +
 	" \x01(\x04R\x06erased\x12\x12\n" +
-	"\x04sold\x18\v \x01(\x04R\x04sold\x1a9\n" +
+	"\x04sold\x18\v \x01(\x04R\x04sold\x12\x14\n" +
+	"\x05named\x18\f \x03(\tR\x05named\x12\x1c\n" +
+	"\tcustodian\x18\r \x01(\tR\tcustodian\x12\x1b\n" +
+	"\thanded_us\x18\x0e \x01(\x03R\bhandedUs\x1a9\n" +
 	"\aRemoval\x12\x16\n" +
 	"\x06reader\x18\x01 \x01(\tR\x06reader\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\"\xa4\x02\n" +
@@ -3743,7 +3782,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\aupdates\x18\x01 \x03(\v2\x19.twinledger.v1.TwinUpdateR\aupdates\x12-\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x15.twinledger.v1.CursorR\x06cursor\"+\n" +
 	"\x10GetAccessRequest\x12\x17\n" +
-	"\atwin_id\x18\x01 \x01(\tR\x06twinId\"\xfc\x01\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\"\x9a\x02\n" +
 	"\x11GetAccessResponse\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12/\n" +
 	"\x05rules\x18\x02 \x03(\v2\x19.twinledger.v1.AccessRuleR\x05rules\x123\n" +
@@ -3751,7 +3790,8 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\apartial\x18\x04 \x01(\bR\apartial\x12\x16\n" +
 	"\x06height\x18\x05 \x01(\x04R\x06height\x129\n" +
 	"\vfleet_rules\x18\x06 \x03(\v2\x18.twinledger.v1.FleetRuleR\n" +
-	"fleetRules\"P\n" +
+	"fleetRules\x12\x1c\n" +
+	"\tcustodian\x18\a \x01(\tR\tcustodian\"P\n" +
 	"\tFleetRule\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12-\n" +
 	"\x04rule\x18\x02 \x01(\v2\x19.twinledger.v1.AccessRuleR\x04rule\".\n" +

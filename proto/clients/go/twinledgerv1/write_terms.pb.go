@@ -334,7 +334,8 @@ type SeriesWriteTerms struct {
 	Number uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	// Its bindings, by their numbers.
 	Bindings []*BindingWriteTerms `protobuf:"bytes,3,rep,name=bindings,proto3" json:"bindings,omitempty"`
-	// Without a current binding: the terms of a new one. Its readers are the twin's default, if any.
+	// Without a current binding: the terms of a new one. Its readers are the twin's default, if any,
+	// and can have `custodian`.
 	Next *BindingWriteTerms `protobuf:"bytes,4,opt,name=next,proto3" json:"next,omitempty"`
 	// With `next`: whether the authors manage the series.
 	Manages bool `protobuf:"varint,5,opt,name=manages,proto3" json:"manages,omitempty"`
@@ -468,7 +469,9 @@ type BindingWriteTerms struct {
 	// The registered model that its samples must fit; empty if none.
 	Model string `protobuf:"bytes,10,opt,name=model,proto3" json:"model,omitempty"`
 	// The error code for the authors' samples; empty if they count.
-	Refusal       string `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	Refusal string `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// The readers as they were named, if one of them is `custodian`.
+	Named         []string `protobuf:"bytes,12,rep,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +581,13 @@ func (x *BindingWriteTerms) GetRefusal() string {
 		return x.Refusal
 	}
 	return ""
+}
+
+func (x *BindingWriteTerms) GetNamed() []string {
+	if x != nil {
+		return x.Named
+	}
+	return nil
 }
 
 // Asks which rules would read a private series after some operations of the caller.
@@ -905,7 +915,7 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"\n" +
 	"has_public\x18\a \x01(\bR\thasPublic\x12\x1c\n" +
 	"\tresembles\x18\b \x01(\tR\tresembles\x12\x17\n" +
-	"\agone_us\x18\t \x03(\x03R\x06goneUs\"\xa3\x02\n" +
+	"\agone_us\x18\t \x03(\x03R\x06goneUs\"\xb9\x02\n" +
 	"\x11BindingWriteTerms\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\areaders\x18\x02 \x03(\tR\areaders\x12\x1b\n" +
@@ -919,7 +929,8 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"reopenedUs\x12\x14\n" +
 	"\x05model\x18\n" +
 	" \x01(\tR\x05model\x12\x18\n" +
-	"\arefusal\x18\v \x01(\tR\arefusal\"7\n" +
+	"\arefusal\x18\v \x01(\tR\arefusal\x12\x14\n" +
+	"\x05named\x18\f \x03(\tR\x05named\"7\n" +
 	"\x15FindBlindRulesRequest\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\fR\n" +

@@ -41,6 +41,7 @@ class TwinState:
         hides_policy: Whether its policy has entries that the caller may not see.
         is_written: Whether the transaction writes to it, so that the ledger tests each `require`.
         relinked: The relationships that it changes, which has those tested that read along them.
+        custodian: The member that has it, if that is not its owner.
     """
 
     standing: Standing
@@ -58,6 +59,7 @@ class TwinState:
     hides_policy: bool = False
     is_written: bool = False
     relinked: frozenset[str] = frozenset()
+    custodian: str | None = None
 
     def targets(self, relationship: str) -> list[str]:
         """Returns the twins to which it has a relationship."""
@@ -88,7 +90,9 @@ class Excerpt:
         names = self.book.fleet_names(twin.model)
         fleet = {name: it for name, it in self.fleets.get(twin.owner, {}).items() if name in names}
         policy = self.twins[twin.id].policy if twin.id else NO_POLICY
-        return Access(MemberName(twin.owner), policy.with_fleet(fleet, self.now_us), self.now_us)
+        owner, whole = MemberName(twin.owner), policy.with_fleet(fleet, self.now_us)
+        custodian = self.twins[twin.id].custodian if twin.id else None
+        return Access(owner, whole, self.now_us, MemberName(custodian or owner))
 
     def after(self, operations: Sequence[Operation], member: str) -> "Excerpt":
         """Returns a copy to which a member's operations are applied."""
@@ -129,6 +133,8 @@ def _change(twin: TwinState, book: Rulebook, kind: str, body: Any, member: str) 
             _write(twin, body)
         case "transfer_twin":
             twin.standing = book.moved(twin.standing, owner=body.new_owner)
+        case "hand_over":
+            twin.custodian = body.receiver
         case "end_rule":
             kept = [each for each in twin.standing.followed if each.name != body.rule]
             twin.standing = twin.standing._replace(followed=kept)

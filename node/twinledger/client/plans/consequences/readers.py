@@ -16,6 +16,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
+from twinledger.twins.access import CUSTODY_FILES
 from twinledger.twins.access_rules import Effect, Permission, Subject
 from twinledger.twins.content.rights import member_of_reader
 from twinledger.twins.private.collections import is_custodian
@@ -34,7 +35,8 @@ async def left_out(
         for put, share in ((it.put_content, it.share_content) for it in operations)
         for body, readers in ((put, put.readers), (share, share.add))
         for reader in readers
-        if reader != f"member:{member}"
+        # A hand-over's photo is for its receiver, who may read it as the custodian.
+        if reader != f"member:{member}" and not body.path.startswith(f"{CUSTODY_FILES}/")
     ]
     named += [
         (each.twin_id, f"telemetry/{each.series[0]}", reader)

@@ -162,6 +162,7 @@ class Survey:
                     is_retired=twin.retired,
                     hides_parts=twin.partial,
                     hides_policy=policy.partial,
+                    custodian=policy.custodian,
                 )
 
     def _may_read(self) -> bool:

@@ -1,1 +1,5 @@
-"""The reads of approvals: ``listing``, then ``previewing`` (whom one needs, what it would do)."""
+"""The reads of approvals.
+
+Read ``listing``, then ``previewing`` (whom one needs, what it would do), and ``conditions`` (the
+values and alarms of the twins that change hands).
+"""

@@ -13,6 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.wire import read_message
+from twinledger.node.services.approvals.conditions import conditions
 from twinledger.node.services.approvals.listing import listed
 from twinledger.node.services.simulating import simulate_signed
 from twinledger.queries.approval_outlook import approver, changed_bindings
@@ -56,6 +57,8 @@ def preview_approval(
     if is_asked or all(map(visibility.knows, approval.twins)):  # anybody can ask about any twin
         response.outdated = outdated(state, approval, time_us)
         response.binding_changes.extend(_binding_changes(visibility, approval))
+    if request.with_conditions and not response.outdated:
+        response.conditions.extend(conditions(visibility, approval))
     asker = signer_of(state, approval.asked, time_us)
     if is_asked and asker and not response.outdated:
         authors = [asker, *_signers(approval, asker, visibility).values()]

@@ -108,6 +108,7 @@ export type Code =
   | "RULE_NOT_FOLLOWING"
   | "RULES_NOT_AGREED"
   | "PARTY_MISSING"
+  | "WRITES_NOT_GRANTED"
   | "BAD_APPROVAL"
   | "NOT_APPROVABLE"
   | "APPROVAL_TOO_LARGE"
@@ -118,6 +119,12 @@ export type Code =
   | "APPROVAL_EXPIRED"
   | "APPROVAL_OUTDATED"
   | "NOT_AN_APPROVER"
+  | "NOT_CUSTODIAN"
+  | "BAD_HAND_OVER"
+  | "BAD_HAND_OVER_TIME"
+  | "HAND_OVER_PENDING"
+  | "PARTS_UNDECIDED"
+  | "ALARM_UNSEEN"
   | "BAD_CONTENT"
   | "CONTENT_NOT_FOUND"
   | "CONTENT_ERASED"
@@ -453,9 +460,9 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   RELATIONSHIP_NOT_FOUND: {"sentence": "The twins do not have this relationship", "nextStep": "Read the source twin to see its relationships."},
   TOO_MANY_RELATIONSHIPS: {"sentence": "One of the twins has reached its limit of relationships: all that leave it, or those that arrive from this member", "nextStep": "Remove some first, or put a twin between them that stands for a group."},
   ACCESS_DENIED: {"sentence": "This is not allowed", "nextStep": "Sign as a permitted identity. If it is about a twin, `twinledger access explain IDENTITY TWIN --profile PROFILE` names the deciding access rule."},
-  SIGN_OFF_MISSING: {"sentence": "This change needs the signatures of several parties, and too few have signed", "nextStep": "Let as many of them as the message says sign the same transaction: with --also-sign KEY on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their approval instead (docs/approvals.md)."},
+  SIGN_OFF_MISSING: {"sentence": "This change needs the signatures of several parties, and too few have signed", "nextStep": "Let as many of them as the message says sign the same transaction: with --also-sign KEY on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their approval instead (docs/approvals.md). If one of them was removed from the consortium, a vote can let the others change the sign-off (docs/operations/governance.md)."},
   BAD_POLICY_PATH: {"sentence": "The path of the access rule or sign-off is not allowed", "nextStep": "Use an empty path for the whole twin, or reported, desired, relationship, telemetry, command or event and what follows it."},
-  BAD_SUBJECT: {"sentence": "The access rule does not say in a valid form whom it is for", "nextStep": "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE or identity:MEMBER/NAME."},
+  BAD_SUBJECT: {"sentence": "The access rule does not say in a valid form whom it is for", "nextStep": "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME, custodian or custodian:ROLE."},
   BAD_ACCESS_RULE: {"sentence": "The access rule could never apply", "nextStep": "Say whether it grants or revokes, and name at least one permission, each once, that can apply at the path."},
   BAD_SIGN_OFF: {"sentence": "The sign-off could never be satisfied", "nextStep": "Name members or identities as parties, each once, and require no more signatures than there are parties."},
   NO_SUCH_POLICY_ENTRY: {"sentence": "There is no such access rule or sign-off", "nextStep": "List the policy to see its rules; those that expired are dropped with its next change. To drop a fleet rule, name its model with --model instead of a twin."},
@@ -502,7 +509,8 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   RULE_NOT_DUE: {"sentence": "The rule has nothing to do for this twin now", "nextStep": "Nothing was changed. Its time has not come, another member has triggered it already, or it does not bind the twin. See `twinledger rule list --twin TWIN --profile PROFILE`."},
   RULE_NOT_FOLLOWING: {"sentence": "This rule has not followed the twin from an earlier owner or model", "nextStep": "See `twinledger rule list --twin TWIN --profile PROFILE`. If it binds the twin because your member accepted it, disable it for your member."},
   RULES_NOT_AGREED: {"sentence": "The transfer does not list exactly the rules that follow the twin", "nextStep": "The new owner must agree to them. Put their versions into the transfer's rules. The SDK's access.transfer does that by itself, and so does `twinledger access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE`."},
-  PARTY_MISSING: {"sentence": "This needs the consent of the parties of a rule", "nextStep": "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin or a delegate of each of them sign it too. The twin's owner can always retire the twin."},
+  PARTY_MISSING: {"sentence": "This needs the consent of the parties of a rule", "nextStep": "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin or a delegate of each of them sign it too, as they must for a private value or sample. The twin's owner can always retire the twin."},
+  WRITES_NOT_GRANTED: {"sentence": "The rule writes without a grant, and the twin's owner has not agreed to that", "nextStep": "Read the rule first: no revocation stops those writes. Then accept it with --grant-writes, or with grant_writes in the SDK and in REST. A transfer that it follows needs the field grants_writes, which the command line and the SDK set by themselves."},
   BAD_APPROVAL: {"sentence": "The approval is not well formed", "nextStep": "Name the members or identities who are to approve, and a lifetime of at most 30 days."},
   NOT_APPROVABLE: {"sentence": "This cannot be put up for approval", "nextStep": "An approval is one transaction without private values. Ask for it in such parts, or send it directly, with the signatures that it needs."},
   APPROVAL_TOO_LARGE: {"sentence": "The approval holds too much", "nextStep": "Ask for several smaller approvals."},
@@ -513,6 +521,12 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   APPROVAL_EXPIRED: {"sentence": "The approval has expired", "nextStep": "Nothing was changed. Ask again if it is still wanted."},
   APPROVAL_OUTDATED: {"sentence": "What the approval was asked for has changed meanwhile", "nextStep": "Nothing was changed. Have it withdrawn and asked for again, so that everybody sees what holds now."},
   NOT_AN_APPROVER: {"sentence": "This identity is not asked for this approval", "nextStep": "`twinledger approval show NUMBER --profile PROFILE` names who is. The asker and auditors never approve, and a device only if it is named."},
+  NOT_CUSTODIAN: {"sentence": "Another member has the twin", "nextStep": "Only its custodian can hand it over; `twinledger twin custody TWIN --profile PROFILE` says who that is."},
+  BAD_HAND_OVER: {"sentence": "The hand-over cannot take place as it is described", "nextStep": "Check the receiver and the parts, and hand the twin over again."},
+  BAD_HAND_OVER_TIME: {"sentence": "The twin cannot have changed hands at that time", "nextStep": "Give a time between the last hand-over and now, or give none."},
+  HAND_OVER_PENDING: {"sentence": "The twin is being handed over already", "nextStep": "Have the receiver answer that approval, or withdraw it first."},
+  PARTS_UNDECIDED: {"sentence": "The twin contains other twins", "nextStep": "Hand them over too with --with-parts, or keep them with --without-parts. A program sets with_parts."},
+  ALARM_UNSEEN: {"sentence": "There is an alarm that you have not seen", "nextStep": "Nothing was signed. Read the approval again. Then accept it, with a reservation if you have one, or decline it."},
   BAD_CONTENT: {"sentence": "The private value or file is not allowed", "nextStep": "A private value has at most 64 KiB and a file at most 16 GiB. Its path begins with reported/, desired/ or file/."},
   CONTENT_NOT_FOUND: {"sentence": "The twin has no such private value or file", "nextStep": "Check the name; reading the twin lists what it has."},
   CONTENT_ERASED: {"sentence": "The private value or file has been erased", "nextStep": "It cannot be brought back; the twin's history says who erased it and when. Set or attach a new one if it is needed."},

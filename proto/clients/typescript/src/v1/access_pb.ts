@@ -31,7 +31,8 @@ export type AccessRule = Message<"twinledger.v1.AccessRule"> & {
 
   /**
    * Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
-   * identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor.
+   * identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor. Under protocol 3
+   * also custodian and custodian:ROLE, for the member that has the twin's thing at the time.
    *
    * @generated from field: string subject = 2;
    */

@@ -14,15 +14,17 @@ import type { Model } from "./model_pb.js";
 import { file_twinledger_v1_model } from "./model_pb.js";
 import type { Role } from "./operation_pb.js";
 import { file_twinledger_v1_operation } from "./operation_pb.js";
-import type { Origin } from "./twin_service_pb.js";
+import type { Origin, Twin } from "./twin_service_pb.js";
 import { file_twinledger_v1_twin_service } from "./twin_service_pb.js";
+import type { Value } from "./value_pb.js";
+import { file_twinledger_v1_value } from "./value_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file twinledger/v1/consortium_service.proto.
  */
 export const file_twinledger_v1_consortium_service: GenFile = /*@__PURE__*/
-  fileDesc("CiZ0d2lubGVkZ2VyL3YxL2NvbnNvcnRpdW1fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSLMAQoKTm9kZVJlY29yZBIPCgdub2RlX2lkGAEgASgJEhQKDHBlZXJfYWRkcmVzcxgCIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgDIAEoCRINCgV2b3RlchgEIAEoCBITCgt3aXRuZXNzX2tleRgFIAEoDBIPCgdsb2dfa2V5GAYgASgMEjQKDGNlcnRpZmljYXRlcxgHIAMoCzIeLnR3aW5sZWRnZXIudjEuTm9kZUNlcnRpZmljYXRlEhQKDGRpc3F1YWxpZmllZBgIIAEoCCJACgZNZW1iZXISDAoEbmFtZRgBIAEoCRIoCgVub2RlcxgCIAMoCzIZLnR3aW5sZWRnZXIudjEuTm9kZVJlY29yZCKZAQoOSWRlbnRpdHlSZWNvcmQSEAoIaWRlbnRpdHkYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIhCgRyb2xlGAMgASgOMhMudHdpbmxlZGdlci52MS5Sb2xlEg8KB3Jldm9rZWQYBCABKAgSFQoNdmFsaWRfZnJvbV91cxgFIAEoAxIWCg52YWxpZF91bnRpbF91cxgGIAEoAyIWChRHZXRDb25zb3J0aXVtUmVxdWVzdCKoAQoVR2V0Q29uc29ydGl1bVJlc3BvbnNlEhAKCGNoYWluX2lkGAEgASgMEgwKBG5hbWUYAiABKAkSJgoHbWVtYmVycxgDIAMoCzIVLnR3aW5sZWRnZXIudjEuTWVtYmVyEg4KBmhlaWdodBgEIAEoBBIOCgZyZWNvcmQYBSABKAwSEAoIcHJvdG9jb2wYBiABKAwSFQoNYmxvY2tfdGltZV91cxgHIAEoAyJAChRMaXN0UHJvcG9zYWxzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SFQoNYmVmb3JlX251bWJlchgCIAEoBCKMAQoVTGlzdFByb3Bvc2Fsc1Jlc3BvbnNlEjAKCXByb3Bvc2FscxgBIAMoCzIdLnR3aW5sZWRnZXIudjEuUHJvcG9zYWxSZWNvcmQSGgoSbmV4dF9iZWZvcmVfbnVtYmVyGAIgASgEEg4KBmhlaWdodBgDIAEoBBIVCg1ibG9ja190aW1lX3VzGAQgASgDIjAKDlByb3Bvc2FsUmVjb3JkEg4KBm51bWJlchgBIAEoBBIOCgZyZWNvcmQYAiABKAwiUgoVTGlzdElkZW50aXRpZXNSZXF1ZXN0Eg4KBm1lbWJlchgBIAEoCRIRCglwYWdlX3NpemUYAiABKA0SFgoOYWZ0ZXJfaWRlbnRpdHkYAyABKAkieAoWTGlzdElkZW50aXRpZXNSZXNwb25zZRIxCgppZGVudGl0aWVzGAEgAygLMh0udHdpbmxlZGdlci52MS5JZGVudGl0eVJlY29yZBIbChNuZXh0X2FmdGVyX2lkZW50aXR5GAIgASgJEg4KBmhlaWdodBgDIAEoBCJZCgtNb2RlbFJlY29yZBIjCgVtb2RlbBgBIAEoCzIULnR3aW5sZWRnZXIudjEuTW9kZWwSJQoGb3JpZ2luGAIgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iIwoPR2V0TW9kZWxSZXF1ZXN0EhAKCG1vZGVsX2lkGAEgASgJIj4KEEdldE1vZGVsUmVzcG9uc2USKgoGcmVjb3JkGAEgASgLMhoudHdpbmxlZGdlci52MS5Nb2RlbFJlY29yZCJIChFMaXN0TW9kZWxzUmVxdWVzdBIOCgZwcmVmaXgYASABKAkSEQoJcGFnZV9zaXplGAIgASgNEhAKCGFmdGVyX2lkGAMgASgJImgKEkxpc3RNb2RlbHNSZXNwb25zZRIrCgdyZWNvcmRzGAEgAygLMhoudHdpbmxlZGdlci52MS5Nb2RlbFJlY29yZBIVCg1uZXh0X2FmdGVyX2lkGAIgASgJEg4KBmhlaWdodBgDIAEoBCJYChBMaXN0UnVsZXNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoDRIRCglwYWdlX3NpemUYAyABKA0SEgoKYWZ0ZXJfbmFtZRgEIAEoCSItCg9SdWxlU3RhdGVSZWNvcmQSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMImIKEUxpc3RSdWxlc1Jlc3BvbnNlEi8KB3JlY29yZHMYASADKAsyHi50d2lubGVkZ2VyLnYxLlJ1bGVTdGF0ZVJlY29yZBIMCgRtb3JlGAIgASgIEg4KBmhlaWdodBgDIAEoBCJTChRMaXN0QXBwcm92YWxzUmVxdWVzdBIRCglvcGVuX29ubHkYASABKAgSEQoJcGFnZV9zaXplGAIgASgNEhUKDWJlZm9yZV9udW1iZXIYAyABKAQiSgoOTGlzdGVkQXBwcm92YWwSDgoGbnVtYmVyGAEgASgEEg4KBnJlY29yZBgCIAEoDBIYChB3YWl0c19mb3JfY2FsbGVyGAMgASgIInUKFUxpc3RBcHByb3ZhbHNSZXNwb25zZRIwCglhcHByb3ZhbHMYASADKAsyHS50d2lubGVkZ2VyLnYxLkxpc3RlZEFwcHJvdmFsEhoKEm5leHRfYmVmb3JlX251bWJlchgCIAEoBBIOCgZoZWlnaHQYAyABKAQiYgoWUHJldmlld0FwcHJvdmFsUmVxdWVzdBIOCgZudW1iZXIYASABKAQSEgoKb3BlcmF0aW9ucxgCIAMoDBIPCgdwYXJ0aWVzGAMgAygJEhMKC3JlY29yZF9vbmx5GAQgASgIIjwKDUJpbmRpbmdDaGFuZ2USDwoHdHdpbl9pZBgBIAEoCRIMCgRydWxlGAIgASgJEgwKBGVuZHMYAyABKAgirAIKF1ByZXZpZXdBcHByb3ZhbFJlc3BvbnNlEi8KCGFwcHJvdmFsGAEgASgLMh0udHdpbmxlZGdlci52MS5MaXN0ZWRBcHByb3ZhbBIOCgZoZWlnaHQYAiABKAQSEAoIb3V0ZGF0ZWQYAyABKAkSMwoKc2ltdWxhdGlvbhgEIAEoCzIfLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXNwb25zZRI1Cg9iaW5kaW5nX2NoYW5nZXMYBSADKAsyHC50d2lubGVkZ2VyLnYxLkJpbmRpbmdDaGFuZ2USDwoHcGFydGllcxgGIAMoCRIQCghyZXF1aXJlZBgHIAEoDRIWCg51bnJlYWRhYmxlX2ZvchgIIAMoCRIXCg9zaW11bGF0ZWRfYWxvbmUYCSABKAgy2AUKEUNvbnNvcnRpdW1TZXJ2aWNlEloKDUdldENvbnNvcnRpdW0SIy50d2lubGVkZ2VyLnYxLkdldENvbnNvcnRpdW1SZXF1ZXN0GiQudHdpbmxlZGdlci52MS5HZXRDb25zb3J0aXVtUmVzcG9uc2USWgoNTGlzdFByb3Bvc2FscxIjLnR3aW5sZWRnZXIudjEuTGlzdFByb3Bvc2Fsc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkxpc3RQcm9wb3NhbHNSZXNwb25zZRJdCg5MaXN0SWRlbnRpdGllcxIkLnR3aW5sZWRnZXIudjEuTGlzdElkZW50aXRpZXNSZXF1ZXN0GiUudHdpbmxlZGdlci52MS5MaXN0SWRlbnRpdGllc1Jlc3BvbnNlEksKCEdldE1vZGVsEh4udHdpbmxlZGdlci52MS5HZXRNb2RlbFJlcXVlc3QaHy50d2lubGVkZ2VyLnYxLkdldE1vZGVsUmVzcG9uc2USUQoKTGlzdE1vZGVscxIgLnR3aW5sZWRnZXIudjEuTGlzdE1vZGVsc1JlcXVlc3QaIS50d2lubGVkZ2VyLnYxLkxpc3RNb2RlbHNSZXNwb25zZRJOCglMaXN0UnVsZXMSHy50d2lubGVkZ2VyLnYxLkxpc3RSdWxlc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkxpc3RSdWxlc1Jlc3BvbnNlEloKDUxpc3RBcHByb3ZhbHMSIy50d2lubGVkZ2VyLnYxLkxpc3RBcHByb3ZhbHNSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5MaXN0QXBwcm92YWxzUmVzcG9uc2USYAoPUHJldmlld0FwcHJvdmFsEiUudHdpbmxlZGdlci52MS5QcmV2aWV3QXBwcm92YWxSZXF1ZXN0GiYudHdpbmxlZGdlci52MS5QcmV2aWV3QXBwcm92YWxSZXNwb25zZUJGQhZDb25zb3J0aXVtU2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_governance, file_twinledger_v1_ledger_service, file_twinledger_v1_model, file_twinledger_v1_operation, file_twinledger_v1_twin_service]);
+  fileDesc("CiZ0d2lubGVkZ2VyL3YxL2NvbnNvcnRpdW1fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSLMAQoKTm9kZVJlY29yZBIPCgdub2RlX2lkGAEgASgJEhQKDHBlZXJfYWRkcmVzcxgCIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgDIAEoCRINCgV2b3RlchgEIAEoCBITCgt3aXRuZXNzX2tleRgFIAEoDBIPCgdsb2dfa2V5GAYgASgMEjQKDGNlcnRpZmljYXRlcxgHIAMoCzIeLnR3aW5sZWRnZXIudjEuTm9kZUNlcnRpZmljYXRlEhQKDGRpc3F1YWxpZmllZBgIIAEoCCJACgZNZW1iZXISDAoEbmFtZRgBIAEoCRIoCgVub2RlcxgCIAMoCzIZLnR3aW5sZWRnZXIudjEuTm9kZVJlY29yZCKZAQoOSWRlbnRpdHlSZWNvcmQSEAoIaWRlbnRpdHkYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIhCgRyb2xlGAMgASgOMhMudHdpbmxlZGdlci52MS5Sb2xlEg8KB3Jldm9rZWQYBCABKAgSFQoNdmFsaWRfZnJvbV91cxgFIAEoAxIWCg52YWxpZF91bnRpbF91cxgGIAEoAyIWChRHZXRDb25zb3J0aXVtUmVxdWVzdCKoAQoVR2V0Q29uc29ydGl1bVJlc3BvbnNlEhAKCGNoYWluX2lkGAEgASgMEgwKBG5hbWUYAiABKAkSJgoHbWVtYmVycxgDIAMoCzIVLnR3aW5sZWRnZXIudjEuTWVtYmVyEg4KBmhlaWdodBgEIAEoBBIOCgZyZWNvcmQYBSABKAwSEAoIcHJvdG9jb2wYBiABKAwSFQoNYmxvY2tfdGltZV91cxgHIAEoAyJAChRMaXN0UHJvcG9zYWxzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SFQoNYmVmb3JlX251bWJlchgCIAEoBCKMAQoVTGlzdFByb3Bvc2Fsc1Jlc3BvbnNlEjAKCXByb3Bvc2FscxgBIAMoCzIdLnR3aW5sZWRnZXIudjEuUHJvcG9zYWxSZWNvcmQSGgoSbmV4dF9iZWZvcmVfbnVtYmVyGAIgASgEEg4KBmhlaWdodBgDIAEoBBIVCg1ibG9ja190aW1lX3VzGAQgASgDIjAKDlByb3Bvc2FsUmVjb3JkEg4KBm51bWJlchgBIAEoBBIOCgZyZWNvcmQYAiABKAwiUgoVTGlzdElkZW50aXRpZXNSZXF1ZXN0Eg4KBm1lbWJlchgBIAEoCRIRCglwYWdlX3NpemUYAiABKA0SFgoOYWZ0ZXJfaWRlbnRpdHkYAyABKAkieAoWTGlzdElkZW50aXRpZXNSZXNwb25zZRIxCgppZGVudGl0aWVzGAEgAygLMh0udHdpbmxlZGdlci52MS5JZGVudGl0eVJlY29yZBIbChNuZXh0X2FmdGVyX2lkZW50aXR5GAIgASgJEg4KBmhlaWdodBgDIAEoBCJZCgtNb2RlbFJlY29yZBIjCgVtb2RlbBgBIAEoCzIULnR3aW5sZWRnZXIudjEuTW9kZWwSJQoGb3JpZ2luGAIgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iIwoPR2V0TW9kZWxSZXF1ZXN0EhAKCG1vZGVsX2lkGAEgASgJIj4KEEdldE1vZGVsUmVzcG9uc2USKgoGcmVjb3JkGAEgASgLMhoudHdpbmxlZGdlci52MS5Nb2RlbFJlY29yZCJIChFMaXN0TW9kZWxzUmVxdWVzdBIOCgZwcmVmaXgYASABKAkSEQoJcGFnZV9zaXplGAIgASgNEhAKCGFmdGVyX2lkGAMgASgJImgKEkxpc3RNb2RlbHNSZXNwb25zZRIrCgdyZWNvcmRzGAEgAygLMhoudHdpbmxlZGdlci52MS5Nb2RlbFJlY29yZBIVCg1uZXh0X2FmdGVyX2lkGAIgASgJEg4KBmhlaWdodBgDIAEoBCJYChBMaXN0UnVsZXNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoDRIRCglwYWdlX3NpemUYAyABKA0SEgoKYWZ0ZXJfbmFtZRgEIAEoCSItCg9SdWxlU3RhdGVSZWNvcmQSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMImIKEUxpc3RSdWxlc1Jlc3BvbnNlEi8KB3JlY29yZHMYASADKAsyHi50d2lubGVkZ2VyLnYxLlJ1bGVTdGF0ZVJlY29yZBIMCgRtb3JlGAIgASgIEg4KBmhlaWdodBgDIAEoBCJTChRMaXN0QXBwcm92YWxzUmVxdWVzdBIRCglvcGVuX29ubHkYASABKAgSEQoJcGFnZV9zaXplGAIgASgNEhUKDWJlZm9yZV9udW1iZXIYAyABKAQiSgoOTGlzdGVkQXBwcm92YWwSDgoGbnVtYmVyGAEgASgEEg4KBnJlY29yZBgCIAEoDBIYChB3YWl0c19mb3JfY2FsbGVyGAMgASgIInUKFUxpc3RBcHByb3ZhbHNSZXNwb25zZRIwCglhcHByb3ZhbHMYASADKAsyHS50d2lubGVkZ2VyLnYxLkxpc3RlZEFwcHJvdmFsEhoKEm5leHRfYmVmb3JlX251bWJlchgCIAEoBBIOCgZoZWlnaHQYAyABKAQiewoWUHJldmlld0FwcHJvdmFsUmVxdWVzdBIOCgZudW1iZXIYASABKAQSEgoKb3BlcmF0aW9ucxgCIAMoDBIPCgdwYXJ0aWVzGAMgAygJEhMKC3JlY29yZF9vbmx5GAQgASgIEhcKD3dpdGhfY29uZGl0aW9ucxgFIAEoCCI8Cg1CaW5kaW5nQ2hhbmdlEg8KB3R3aW5faWQYASABKAkSDAoEcnVsZRgCIAEoCRIMCgRlbmRzGAMgASgIIt4CChdQcmV2aWV3QXBwcm92YWxSZXNwb25zZRIvCghhcHByb3ZhbBgBIAEoCzIdLnR3aW5sZWRnZXIudjEuTGlzdGVkQXBwcm92YWwSDgoGaGVpZ2h0GAIgASgEEhAKCG91dGRhdGVkGAMgASgJEjMKCnNpbXVsYXRpb24YBCABKAsyHy50d2lubGVkZ2VyLnYxLlNpbXVsYXRlUmVzcG9uc2USNQoPYmluZGluZ19jaGFuZ2VzGAUgAygLMhwudHdpbmxlZGdlci52MS5CaW5kaW5nQ2hhbmdlEg8KB3BhcnRpZXMYBiADKAkSEAoIcmVxdWlyZWQYByABKA0SFgoOdW5yZWFkYWJsZV9mb3IYCCADKAkSFwoPc2ltdWxhdGVkX2Fsb25lGAkgASgIEjAKCmNvbmRpdGlvbnMYCiADKAsyHC50d2lubGVkZ2VyLnYxLlR3aW5Db25kaXRpb24i/gEKDVR3aW5Db25kaXRpb24SDwoHdHdpbl9pZBgBIAEoCRIhCgR0d2luGAIgASgLMhMudHdpbmxlZGdlci52MS5Ud2luEigKBmFsYXJtcxgDIAMoCzIYLnR3aW5sZWRnZXIudjEuT3BlbkFsYXJtEhkKEWhhc19oaWRkZW5fYWxhcm1zGAQgASgIEhQKDGFsYXJtX2hlaWdodBgFIAEoBBIbChN1bmNoZWNrZWRfYmVmb3JlX3VzGAYgASgDEhkKEWhhc19taXJyb3JfYWxhcm1zGAcgASgIEhIKCnBhcnRzX2xlZnQYCCADKAkSEgoKc3RheXNfd2l0aBgJIAEoCSJvCglPcGVuQWxhcm0SDAoEbmFtZRgBIAEoCRINCgVjb3VudBgCIAEoDRIQCghmaXJzdF91cxgDIAEoAxIjCgV2YWx1ZRgEIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSDgoGaGVpZ2h0GAUgASgEMtgFChFDb25zb3J0aXVtU2VydmljZRJaCg1HZXRDb25zb3J0aXVtEiMudHdpbmxlZGdlci52MS5HZXRDb25zb3J0aXVtUmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0Q29uc29ydGl1bVJlc3BvbnNlEloKDUxpc3RQcm9wb3NhbHMSIy50d2lubGVkZ2VyLnYxLkxpc3RQcm9wb3NhbHNSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5MaXN0UHJvcG9zYWxzUmVzcG9uc2USXQoOTGlzdElkZW50aXRpZXMSJC50d2lubGVkZ2VyLnYxLkxpc3RJZGVudGl0aWVzUmVxdWVzdBolLnR3aW5sZWRnZXIudjEuTGlzdElkZW50aXRpZXNSZXNwb25zZRJLCghHZXRNb2RlbBIeLnR3aW5sZWRnZXIudjEuR2V0TW9kZWxSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5HZXRNb2RlbFJlc3BvbnNlElEKCkxpc3RNb2RlbHMSIC50d2lubGVkZ2VyLnYxLkxpc3RNb2RlbHNSZXF1ZXN0GiEudHdpbmxlZGdlci52MS5MaXN0TW9kZWxzUmVzcG9uc2USTgoJTGlzdFJ1bGVzEh8udHdpbmxlZGdlci52MS5MaXN0UnVsZXNSZXF1ZXN0GiAudHdpbmxlZGdlci52MS5MaXN0UnVsZXNSZXNwb25zZRJaCg1MaXN0QXBwcm92YWxzEiMudHdpbmxlZGdlci52MS5MaXN0QXBwcm92YWxzUmVxdWVzdBokLnR3aW5sZWRnZXIudjEuTGlzdEFwcHJvdmFsc1Jlc3BvbnNlEmAKD1ByZXZpZXdBcHByb3ZhbBIlLnR3aW5sZWRnZXIudjEuUHJldmlld0FwcHJvdmFsUmVxdWVzdBomLnR3aW5sZWRnZXIudjEuUHJldmlld0FwcHJvdmFsUmVzcG9uc2VCRkIWQ29uc29ydGl1bVNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_governance, file_twinledger_v1_ledger_service, file_twinledger_v1_model, file_twinledger_v1_operation, file_twinledger_v1_twin_service, file_twinledger_v1_value]);
 
 /**
  * A node's record.
@@ -809,6 +811,13 @@ export type PreviewApprovalRequest = Message<"twinledger.v1.PreviewApprovalReque
    * @generated from field: bool record_only = 4;
    */
   recordOnly: boolean;
+
+  /**
+   * The conditions of the twins that it hands over or sells are wanted too.
+   *
+   * @generated from field: bool with_conditions = 5;
+   */
+  withConditions: boolean;
 };
 
 /**
@@ -922,6 +931,13 @@ export type PreviewApprovalResponse = Message<"twinledger.v1.PreviewApprovalResp
    * @generated from field: bool simulated_alone = 9;
    */
   simulatedAlone: boolean;
+
+  /**
+   * On request, the condition of each twin that it hands over or sells.
+   *
+   * @generated from field: repeated twinledger.v1.TwinCondition conditions = 10;
+   */
+  conditions: TwinCondition[];
 };
 
 /**
@@ -930,6 +946,134 @@ export type PreviewApprovalResponse = Message<"twinledger.v1.PreviewApprovalResp
  */
 export const PreviewApprovalResponseSchema: GenMessage<PreviewApprovalResponse> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_consortium_service, 23);
+
+/**
+ * The condition of a twin that is handed over or sold, as far as the caller may see it. A receiver sees
+ * what it will as the custodian or owner, once the present one has signed.
+ *
+ * @generated from message twinledger.v1.TwinCondition
+ */
+export type TwinCondition = Message<"twinledger.v1.TwinCondition"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * Its values. Absent for a part, and if the caller may read none.
+   *
+   * @generated from field: twinledger.v1.Twin twin = 2;
+   */
+  twin?: Twin | undefined;
+
+  /**
+   * Its open alarms that the ledger raised, by name.
+   *
+   * @generated from field: repeated twinledger.v1.OpenAlarm alarms = 3;
+   */
+  alarms: OpenAlarm[];
+
+  /**
+   * Whether it has others, which the caller may not read.
+   *
+   * @generated from field: bool has_hidden_alarms = 4;
+   */
+  hasHiddenAlarms: boolean;
+
+  /**
+   * The block that raised the newest of all those; 0 if there is none.
+   *
+   * @generated from field: uint64 alarm_height = 5;
+   */
+  alarmHeight: bigint;
+
+  /**
+   * If its history was pruned or is too long to search: the block time before which alarms were not
+   * looked for. Else 0.
+   *
+   * @generated from field: int64 unchecked_before_us = 6;
+   */
+  uncheckedBeforeUs: bigint;
+
+  /**
+   * Whether a rule can open alarms on it that only a mirror knows, as on a private series.
+   *
+   * @generated from field: bool has_mirror_alarms = 7;
+   */
+  hasMirrorAlarms: boolean;
+
+  /**
+   * The parts that it contains and that would stay with the giver.
+   *
+   * @generated from field: repeated string parts_left = 8;
+   */
+  partsLeft: string[];
+
+  /**
+   * For a sale: the member that keeps the thing, if that is not the buyer.
+   *
+   * @generated from field: string stays_with = 9;
+   */
+  staysWith: string;
+};
+
+/**
+ * Describes the message twinledger.v1.TwinCondition.
+ * Use `create(TwinConditionSchema)` to create a new message.
+ */
+export const TwinConditionSchema: GenMessage<TwinCondition> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_consortium_service, 24);
+
+/**
+ * The open alarms of one name.
+ *
+ * @generated from message twinledger.v1.OpenAlarm
+ */
+export type OpenAlarm = Message<"twinledger.v1.OpenAlarm"> & {
+  /**
+   * The events' name.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * How many are open.
+   *
+   * @generated from field: uint32 count = 2;
+   */
+  count: number;
+
+  /**
+   * The time of the earliest; microseconds since 1970.
+   *
+   * @generated from field: int64 first_us = 3;
+   */
+  firstUs: bigint;
+
+  /**
+   * The value of the last one raised.
+   *
+   * @generated from field: twinledger.v1.Value value = 4;
+   */
+  value?: Value | undefined;
+
+  /**
+   * The block that raised the last one.
+   *
+   * @generated from field: uint64 height = 5;
+   */
+  height: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.OpenAlarm.
+ * Use `create(OpenAlarmSchema)` to create a new message.
+ */
+export const OpenAlarmSchema: GenMessage<OpenAlarm> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_consortium_service, 25);
 
 /**
  * Reads members, nodes, identities, models and rules as this node has executed them.

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/governance.proto.
  */
 export const file_twinledger_v1_governance: GenFile = /*@__PURE__*/
-  fileDesc("Ch50d2lubGVkZ2VyL3YxL2dvdmVybmFuY2UucHJvdG8SDXR3aW5sZWRnZXIudjEixwIKB1Byb3Bvc2USDgoGZ3JvdW5kGAEgASgMEg4KBnJlYXNvbhgCIAEoCRIyCgxhZG1pdF9tZW1iZXIYCiABKAsyGi50d2lubGVkZ2VyLnYxLkFkbWl0TWVtYmVySAASNAoNcmVtb3ZlX21lbWJlchgLIAEoCzIbLnR3aW5sZWRnZXIudjEuUmVtb3ZlTWVtYmVySAASMgoMY2hhbmdlX3J1bGVzGAwgASgLMhoudHdpbmxlZGdlci52MS5DaGFuZ2VSdWxlc0gAEjgKD2NoYW5nZV9wcm90b2NvbBgNIAEoCzIdLnR3aW5sZWRnZXIudjEuQ2hhbmdlUHJvdG9jb2xIABI6ChBncmFudF9uYW1lc3BhY2VzGA4gASgLMh4udHdpbmxlZGdlci52MS5HcmFudE5hbWVzcGFjZXNIAEIICgZjaGFuZ2UiIAoLQWRtaXRNZW1iZXISEQoJam9pbl9maWxlGAEgASgMIh4KDFJlbW92ZU1lbWJlchIOCgZtZW1iZXIYASABKAkiYAoLQ2hhbmdlUnVsZXMSJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLlJ1bGVWYWx1ZRIoCgZsaW1pdHMYAiADKAsyGC50d2lubGVkZ2VyLnYxLlJ1bGVWYWx1ZSIoCglSdWxlVmFsdWUSDAoEbmFtZRgBIAEoCRINCgV2YWx1ZRgCIAEoAyI8Cg5DaGFuZ2VQcm90b2NvbBIPCgd2ZXJzaW9uGAEgASgNEhkKEWFjdGl2YXRpb25faGVpZ2h0GAIgASgEIjUKD0dyYW50TmFtZXNwYWNlcxISCgpuYW1lc3BhY2VzGAEgAygJEg4KBm1lbWJlchgCIAEoCSI3CgRWb3RlEhAKCHByb3Bvc2FsGAEgASgEEgwKBHBsYW4YAiABKAwSDwoHYXBwcm92ZRgDIAEoCCIcCghXaXRoZHJhdxIQCghwcm9wb3NhbBgBIAEoBCKZAwoKVXBkYXRlTm9kZRIPCgdub2RlX2lkGAEgASgJEhkKDHBlZXJfYWRkcmVzcxgCIAEoCUgAiAEBEhsKDmNsaWVudF9hZGRyZXNzGAMgASgJSAGIAQESGAoLd2l0bmVzc19rZXkYBCABKAxIAogBARIUCgdsb2dfa2V5GAUgASgMSAOIAQESNwoPYWRkX2NlcnRpZmljYXRlGAYgASgLMh4udHdpbmxlZGdlci52MS5Ob2RlQ2VydGlmaWNhdGUSHwoScmVtb3ZlX2NlcnRpZmljYXRlGAcgASgMSASIAQESLwoLZW5kb3JzZW1lbnQYCCABKAsyGi50d2lubGVkZ2VyLnYxLkVuZG9yc2VtZW50EhkKEXdpdG5lc3Nfa2V5X3Byb29mGAkgASgMEhUKDWxvZ19rZXlfcHJvb2YYCiABKAxCDwoNX3BlZXJfYWRkcmVzc0IRCg9fY2xpZW50X2FkZHJlc3NCDgoMX3dpdG5lc3Nfa2V5QgoKCF9sb2dfa2V5QhUKE19yZW1vdmVfY2VydGlmaWNhdGUiLwoLRW5kb3JzZW1lbnQSDQoFYWRtaW4YASABKAkSEQoJc2lnbmF0dXJlGAIgASgMIjYKD05vZGVDZXJ0aWZpY2F0ZRILCgNkZXIYASABKAwSFgoOdmFsaWRfdW50aWxfdXMYAiABKAMiYgoLUmVwbGFjZU5vZGUSDwoHbm9kZV9pZBgBIAEoCRIRCglqb2luX2ZpbGUYAiABKAwSLwoLZW5kb3JzZW1lbnQYAyABKAsyGi50d2lubGVkZ2VyLnYxLkVuZG9yc2VtZW50IiIKDlN1Ym1pdEV2aWRlbmNlEhAKCGV2aWRlbmNlGAEgASgMQj9CD0dvdmVybmFuY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw");
+  fileDesc("Ch50d2lubGVkZ2VyL3YxL2dvdmVybmFuY2UucHJvdG8SDXR3aW5sZWRnZXIudjEihAMKB1Byb3Bvc2USDgoGZ3JvdW5kGAEgASgMEg4KBnJlYXNvbhgCIAEoCRIyCgxhZG1pdF9tZW1iZXIYCiABKAsyGi50d2lubGVkZ2VyLnYxLkFkbWl0TWVtYmVySAASNAoNcmVtb3ZlX21lbWJlchgLIAEoCzIbLnR3aW5sZWRnZXIudjEuUmVtb3ZlTWVtYmVySAASMgoMY2hhbmdlX3J1bGVzGAwgASgLMhoudHdpbmxlZGdlci52MS5DaGFuZ2VSdWxlc0gAEjgKD2NoYW5nZV9wcm90b2NvbBgNIAEoCzIdLnR3aW5sZWRnZXIudjEuQ2hhbmdlUHJvdG9jb2xIABI6ChBncmFudF9uYW1lc3BhY2VzGA4gASgLMh4udHdpbmxlZGdlci52MS5HcmFudE5hbWVzcGFjZXNIABI7ChFyZWxlYXNlX3NpZ25fb2ZmcxgPIAEoCzIeLnR3aW5sZWRnZXIudjEuUmVsZWFzZVNpZ25PZmZzSABCCAoGY2hhbmdlIiAKC0FkbWl0TWVtYmVyEhEKCWpvaW5fZmlsZRgBIAEoDCIeCgxSZW1vdmVNZW1iZXISDgoGbWVtYmVyGAEgASgJImAKC0NoYW5nZVJ1bGVzEicKBXJ1bGVzGAEgAygLMhgudHdpbmxlZGdlci52MS5SdWxlVmFsdWUSKAoGbGltaXRzGAIgAygLMhgudHdpbmxlZGdlci52MS5SdWxlVmFsdWUiKAoJUnVsZVZhbHVlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAMiPAoOQ2hhbmdlUHJvdG9jb2wSDwoHdmVyc2lvbhgBIAEoDRIZChFhY3RpdmF0aW9uX2hlaWdodBgCIAEoBCI1Cg9HcmFudE5hbWVzcGFjZXMSEgoKbmFtZXNwYWNlcxgBIAMoCRIOCgZtZW1iZXIYAiABKAkiIQoPUmVsZWFzZVNpZ25PZmZzEg4KBm1lbWJlchgBIAEoCSI3CgRWb3RlEhAKCHByb3Bvc2FsGAEgASgEEgwKBHBsYW4YAiABKAwSDwoHYXBwcm92ZRgDIAEoCCIcCghXaXRoZHJhdxIQCghwcm9wb3NhbBgBIAEoBCKZAwoKVXBkYXRlTm9kZRIPCgdub2RlX2lkGAEgASgJEhkKDHBlZXJfYWRkcmVzcxgCIAEoCUgAiAEBEhsKDmNsaWVudF9hZGRyZXNzGAMgASgJSAGIAQESGAoLd2l0bmVzc19rZXkYBCABKAxIAogBARIUCgdsb2dfa2V5GAUgASgMSAOIAQESNwoPYWRkX2NlcnRpZmljYXRlGAYgASgLMh4udHdpbmxlZGdlci52MS5Ob2RlQ2VydGlmaWNhdGUSHwoScmVtb3ZlX2NlcnRpZmljYXRlGAcgASgMSASIAQESLwoLZW5kb3JzZW1lbnQYCCABKAsyGi50d2lubGVkZ2VyLnYxLkVuZG9yc2VtZW50EhkKEXdpdG5lc3Nfa2V5X3Byb29mGAkgASgMEhUKDWxvZ19rZXlfcHJvb2YYCiABKAxCDwoNX3BlZXJfYWRkcmVzc0IRCg9fY2xpZW50X2FkZHJlc3NCDgoMX3dpdG5lc3Nfa2V5QgoKCF9sb2dfa2V5QhUKE19yZW1vdmVfY2VydGlmaWNhdGUiLwoLRW5kb3JzZW1lbnQSDQoFYWRtaW4YASABKAkSEQoJc2lnbmF0dXJlGAIgASgMIjYKD05vZGVDZXJ0aWZpY2F0ZRILCgNkZXIYASABKAwSFgoOdmFsaWRfdW50aWxfdXMYAiABKAMiYgoLUmVwbGFjZU5vZGUSDwoHbm9kZV9pZBgBIAEoCRIRCglqb2luX2ZpbGUYAiABKAwSLwoLZW5kb3JzZW1lbnQYAyABKAsyGi50d2lubGVkZ2VyLnYxLkVuZG9yc2VtZW50IiIKDlN1Ym1pdEV2aWRlbmNlEhAKCGV2aWRlbmNlGAEgASgMQj9CD0dvdmVybmFuY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw");
 
 /**
  * Proposes a change that concerns every member, and approves it for the author's member. The author
@@ -81,6 +81,14 @@ export type Propose = Message<"twinledger.v1.Propose"> & {
      */
     value: GrantNamespaces;
     case: "grantNamespaces";
+  } | {
+    /**
+     * Protocol 3. Lets sign-offs be replaced without a removed member.
+     *
+     * @generated from field: twinledger.v1.ReleaseSignOffs release_sign_offs = 15;
+     */
+    value: ReleaseSignOffs;
+    case: "releaseSignOffs";
   } | { case: undefined; value?: undefined };
 };
 
@@ -246,6 +254,27 @@ export const GrantNamespacesSchema: GenMessage<GrantNamespaces> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_governance, 6);
 
 /**
+ * Lets the remaining parties of each sign-off replace or delete it without a removed member.
+ *
+ * @generated from message twinledger.v1.ReleaseSignOffs
+ */
+export type ReleaseSignOffs = Message<"twinledger.v1.ReleaseSignOffs"> & {
+  /**
+   * The name of the removed member.
+   *
+   * @generated from field: string member = 1;
+   */
+  member: string;
+};
+
+/**
+ * Describes the message twinledger.v1.ReleaseSignOffs.
+ * Use `create(ReleaseSignOffsSchema)` to create a new message.
+ */
+export const ReleaseSignOffsSchema: GenMessage<ReleaseSignOffs> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_governance, 7);
+
+/**
  * Approves or rejects a proposal for the author's member; once for each member.
  *
  * @generated from message twinledger.v1.Vote
@@ -278,7 +307,7 @@ export type Vote = Message<"twinledger.v1.Vote"> & {
  * Use `create(VoteSchema)` to create a new message.
  */
 export const VoteSchema: GenMessage<Vote> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 7);
+  messageDesc(file_twinledger_v1_governance, 8);
 
 /**
  * Withdraws a proposal. The author must be an admin of the member that proposed it.
@@ -299,7 +328,7 @@ export type Withdraw = Message<"twinledger.v1.Withdraw"> & {
  * Use `create(WithdrawSchema)` to create a new message.
  */
 export const WithdrawSchema: GenMessage<Withdraw> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 8);
+  messageDesc(file_twinledger_v1_governance, 9);
 
 /**
  * Changes the record of a node of the author's own member. The author must be one of its admins.
@@ -383,7 +412,7 @@ export type UpdateNode = Message<"twinledger.v1.UpdateNode"> & {
  * Use `create(UpdateNodeSchema)` to create a new message.
  */
 export const UpdateNodeSchema: GenMessage<UpdateNode> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 9);
+  messageDesc(file_twinledger_v1_governance, 10);
 
 /**
  * An admin's signature over another key of its member, a witness's or an admin's: docs/formats,
@@ -413,7 +442,7 @@ export type Endorsement = Message<"twinledger.v1.Endorsement"> & {
  * Use `create(EndorsementSchema)` to create a new message.
  */
 export const EndorsementSchema: GenMessage<Endorsement> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 10);
+  messageDesc(file_twinledger_v1_governance, 11);
 
 /**
  * A certificate in a node's record.
@@ -441,7 +470,7 @@ export type NodeCertificate = Message<"twinledger.v1.NodeCertificate"> & {
  * Use `create(NodeCertificateSchema)` to create a new message.
  */
 export const NodeCertificateSchema: GenMessage<NodeCertificate> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 11);
+  messageDesc(file_twinledger_v1_governance, 12);
 
 /**
  * Replaces the node of the author's member; the old id can never be used again. Also adds a node to
@@ -478,7 +507,7 @@ export type ReplaceNode = Message<"twinledger.v1.ReplaceNode"> & {
  * Use `create(ReplaceNodeSchema)` to create a new message.
  */
 export const ReplaceNodeSchema: GenMessage<ReplaceNode> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 12);
+  messageDesc(file_twinledger_v1_governance, 13);
 
 /**
  * Disqualifies a witness key that signed two histories. Any admin or operator may submit it.
@@ -500,5 +529,5 @@ export type SubmitEvidence = Message<"twinledger.v1.SubmitEvidence"> & {
  * Use `create(SubmitEvidenceSchema)` to create a new message.
  */
 export const SubmitEvidenceSchema: GenMessage<SubmitEvidence> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_governance, 13);
+  messageDesc(file_twinledger_v1_governance, 14);
 

@@ -36,7 +36,8 @@ export type BindSeries = Message<"twinledger.v1.BindSeries"> & {
   series: string[];
 
   /**
-   * Who may read them, strictly ascending: subjects as in PutContent, or all. One is of the owner.
+   * Who may read them, strictly ascending: subjects as in PutContent, all, custodian or
+   * custodian:ROLE. One is of the owner.
    *
    * @generated from field: repeated string readers = 3;
    */

@@ -201,9 +201,9 @@ function handOver({ twinId, giver, receiver, container, note, photo }: HandOver)
   return [["hand", text + (photo ? `, with the photo ${name(photo)}` : "")]];
 }
 
-function reportCustody({ twinId, custodian, lost, reason }: ReportCustody): Action[] {
+function reportCustody({ twinId, custodian, lost }: ReportCustody): Action[] {
   const fault = lost ? "has lost" : "does not answer about";
-  return [["report", `that ${name(custodian)} ${fault} ${name(twinId)}${forReason(reason)}`]];
+  return [["report", `that ${name(custodian)} ${fault} ${name(twinId)}`]];
 }
 
 function approve({ approval, reservation }: wire.Approve): Action[] {

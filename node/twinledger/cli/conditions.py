@@ -1,0 +1,116 @@
+"""The condition of the twins that an approval hands over or sells, for `twinledger approval`."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from twinledger.cli.mirror.options import Files
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.output import print_sentence, print_table, time_text
+from twinledger.cli.shell.rendering import value_text
+from twinledger.client import Twin, TwinCondition
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.writing import alarm_sentences, limit_sentences
+from twinledger.inputs.findings import Finding
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import twin_name
+from twinledger.ledger.frozen import frozen
+from twinledger.ledger.untrusted import printable
+
+if TYPE_CHECKING:
+    from twinledger.mirror.alarms.answers import RaisedAlarm
+
+_ALARMS_MAX: Final = 20
+
+
+@frozen
+class Inspection:
+    """All that a receiver is shown before it signs.
+
+    Attributes:
+        mirror_alarms: The newest open alarm of each twin and name in the member's mirror.
+    """
+
+    conditions: Sequence[TwinCondition] = ()
+    mirror_alarms: Sequence["RaisedAlarm"] = ()
+
+    @property
+    def alarm_lines(self) -> list[str]:
+        """A sentence for each open alarm. A mirror's has the figures, so it replaces a node's."""
+        known = {(each.twin_id, each.name) for each in self.mirror_alarms}
+        lines = [f"There is an open alarm for {each.summary}" for each in self.mirror_alarms]
+        for each in self.conditions:
+            others = tuple(it for it in each.alarms if (each.twin_id, it.name) not in known)
+            lines += alarm_sentences(replace(each, alarms=others))
+        return lines
+
+    @property
+    def alarm_height(self) -> int:
+        """The block of the newest open alarm; 0 if there is none."""
+        heights = [each.alarm_height for each in self.conditions]
+        return max([*heights, *(each.origin.height for each in self.mirror_alarms)], default=0)
+
+
+def inspection_of(
+    conditions: Sequence[TwinCondition], connection: Connection, files: Files
+) -> Inspection:
+    """Adds the alarms that the member's mirror has, if that is on this machine."""
+    inspection = Inspection(conditions)
+    twin_ids = [each.twin_id for each in conditions]
+    if not twin_ids or not ("://" in files.database or Path(files.database).exists()):
+        return inspection
+    try:
+        return replace(inspection, mirror_alarms=_mirror_alarms(twin_ids, connection, files))
+    except (LedgerError, ImportError) as error:
+        reason = error.summary if isinstance(error, LedgerError) else "Its extra is not installed."
+        warn([Finding("NOT_CHECKED", f"Your mirror's alarms could not be read. {reason}")])
+        return inspection
+
+
+def _mirror_alarms(
+    twin_ids: Sequence[str], connection: Connection, files: Files
+) -> list["RaisedAlarm"]:
+    from twinledger.cli.mirror.asking import mirror_reader
+    from twinledger.mirror.alarms import queries
+    from twinledger.mirror.alarms.answers import AlarmFilter
+
+    with mirror_reader(connection, files) as mirror:
+        mirror.await_alarms()
+        pages = [
+            mirror.ask(queries.groups, AlarmFilter.of(twin_id=each), limit=_ALARMS_MAX)
+            for each in twin_ids
+        ]
+    return [group.newest for page in pages for group in page.items]
+
+
+def print_inspection(inspection: Inspection, *, full: bool) -> None:
+    """Prints the open alarms, what was not checked, and then the values."""
+    conditions = inspection.conditions
+    if not conditions:
+        return
+    thing = printable(twin_name(conditions[0].twin_id))
+    thing = f"any of these {len(conditions)} twins" if conditions[1:] else thing
+    for line in inspection.alarm_lines or [f"The ledger has no open alarm for {thing}."]:
+        print_sentence(printable(line))
+    for line in limit_sentences(conditions):
+        print_sentence(line)
+    for twin in (each.twin for each in conditions):
+        if twin is not None and (twin.series or twin.properties):
+            click.echo(f"\nThe values of {printable(twin_name(twin.id))}:")
+            _print_values(twin, full=full)
+    click.echo()
+
+
+def _print_values(twin: Twin, *, full: bool) -> None:
+    rows = [(it.name, it.value, it.latest_us) for it in twin.series]
+    rows += [
+        (f"{it.section}/{it.path}".removeprefix("reported/"), it.value, it.origin.effective_time_us)
+        for it in twin.properties
+    ]
+    cells = [(name, value_text(value, full=full), time_text(at)) for name, value, at in rows]
+    print_table(("NAME", "VALUE", "TIME"), cells)
+    if twin.partial:
+        click.echo("Other values are large, private or hidden from you.")

@@ -1,0 +1,72 @@
+"""Keeps a receiver from accepting a twin with an alarm that it has not seen."""
+
+from collections.abc import Iterator, Sequence
+
+from twinledger.client.operations import Operation
+from twinledger.client.records.custody import TwinCondition
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
+from twinledger.queries.handing_over import moves_in
+
+
+def alarm_sentences(condition: TwinCondition) -> Iterator[str]:
+    """Yields what is known of a twin's open alarms; nothing if it has none."""
+    twin = name(condition.twin_id)
+    for alarm in condition.alarms:
+        text = f"{twin} has the open alarm {name(alarm.name)}, dated {moment(alarm.first_us)}"
+        text += f" and raised {plural(alarm.count, 'time')}" if alarm.count > 1 else ""
+        yield text + ("." if alarm.value is None else f", with the value {value(alarm.value)}.")
+    if condition.has_hidden_alarms:
+        yield f"{twin} has open alarms that are hidden from you. Ask its owner about them."
+
+
+def limit_sentences(conditions: Sequence[TwinCondition]) -> Iterator[str]:
+    """Yields what a node could not check, and what stays behind."""
+    if unchecked := [each for each in conditions if each.unchecked_before_us]:
+        time_us = max(each.unchecked_before_us or 0 for each in unchecked)
+        yield (
+            f"Alarms of {_twins(unchecked)} from before {moment(time_us)} were not looked for."
+            " Your mirror lists them."
+        )
+    if unseen := [each for each in conditions if each.has_mirror_alarms]:
+        yield (
+            f"Rules of {_twins(unseen)} can open alarms that only a mirror knows, and hide them"
+            " from those who may not read the series. Look in your inbox, or ask the owner."
+        )
+    for each in conditions:
+        if each.parts_left:
+            yield f"{name(each.twin_id)} contains {names(each.parts_left)}, which is not included."
+        if each.stays_with:
+            yield f"After the sale, {name(each.stays_with)} still has {name(each.twin_id)}."
+
+
+def _twins(conditions: Sequence[TwinCondition]) -> str:
+    first, others = name(conditions[0].twin_id), len(conditions) - 1
+    return listing([first, plural(others, "other twin")]) if others else first
+
+
+def check_seen(
+    operations: Sequence[Operation],
+    conditions: Sequence[TwinCondition],
+    member: str,
+    seen: int | None,
+) -> list[Finding]:
+    """Returns the warnings for a member that approves, or raises ALARM_UNSEEN.
+
+    Without `seen`, a hand-over stops at any open alarm. A sale only warns, since programs that
+    approve one may know nothing of conditions.
+    """
+    moves = [each for each in moves_in(operations) if each.receiver == member]
+    taken = {each.twin_id for each in moves}
+    held = {each.twin_id for each in moves if not each.is_sale}
+    own, findings = [each for each in conditions if each.twin_id in taken], []
+    for each in own:
+        if each.alarm_height > (seen or 0):
+            text = " ".join(alarm_sentences(each))
+            if seen is not None or each.twin_id in held:
+                raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."))
+            findings.append(Finding("ALARM_OPEN", text, twin=each.twin_id))
+    if seen is None:
+        findings += [Finding("CONDITION", it, Weight.NOTE) for it in limit_sentences(own)]
+    return findings
