@@ -5,7 +5,7 @@ from dataclasses import astuple, dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Final
 
-from tests.support.reference import second_protocol_2
+from tests.support.reference import second_legs, second_protocol_2
 from tests.support.reference.second_allowances import Allowances, Counting
 from tests.support.reference.second_approvals import asking_work
 from tests.support.reference.second_contracts import Contracts
@@ -32,6 +32,7 @@ from tests.support.reference.second_implementation import (
     read_transaction,
     table_of,
 )
+from tests.support.reference.second_legs import CUSTODIAN, following, lost_by_unsharing
 from tests.support.reference.second_mending import Mending
 from tests.support.reference.second_old_data import OldData
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions, fleet_name
@@ -74,7 +75,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
         return second_protocol_2.operation_work(operation, n, limits)
     r, keep = len(getattr(m, "readers", ())), getattr(m, "keep_days", 0)
     if r or keep or kind in ("bind_series", "unshare_series"):
-        need_list(m.readers, f"all|{PARTY}", 32)
+        need_list(m.readers, f"all|{CUSTODIAN}|{PARTY}", 32)
     need(keep <= 40_000)
     if kind == "set_private_model":
         need(matches("[ -~]{1,128}", m.model))
@@ -99,6 +100,9 @@ class Binding:
     removed: list[Any] = field(default_factory=list)
     erased: int = 0
     sold: int = 0
+    named: list[str] = field(default_factory=list)
+    custodian: str = ""
+    handed: int = 0
 
     @property
     def collection(self) -> str:
@@ -110,15 +114,16 @@ class Binding:
 
 
 def named(readers: Iterable[str]) -> set[str]:
-    return members_of(set(readers) - {"all"})
+    return members_of(set(readers) - {"all"} - following(readers))
 
 
 def has_reader(member: str, readers: Any) -> bool:
-    return "all" in readers or member in named(readers)
+    return "all" in readers or member in named(readers) or bool(following(readers))
 
 
 def loses(member: str, old: set[str], new: set[str]) -> bool:
-    return has_reader(member, old - new) and not new & {"all", f"member:{member}"}
+    gone = old - new - (following(old) if "custodian" in new else set())
+    return has_reader(member, gone) and not new & {"all", f"member:{member}"}
 
 
 def pairs_in(paths: Iterable[str]) -> set[tuple[str, str]]:
@@ -146,7 +151,8 @@ class Records(OldData, Mending, Allowances):
         self.put(key, record | {"salt": self.chained_salt(key)})
 
     def put_bindings(self, m: Any, private: Map, name: str, bindings: list[Binding]) -> None:
-        record = {"bindings": [list(astuple(each)) for each in bindings]} | self.origin(m, "")
+        items = [list(astuple(each))[: 14 if each.custodian else 11] for each in bindings]
+        record = {"bindings": items} | self.origin(m, "")
         record["number"] = private["series"].index(name)
         self.put_salted(f"private/{m.twin_id}/telemetry/{name}", record)
 
@@ -191,7 +197,8 @@ class Records(OldData, Mending, Allowances):
     def keep_terms(self, m: Any, before: State, *, is_sold: bool) -> None:
         own, key = f"private-twin/{m.twin_id}", f"former-terms/{m.twin_id}/#{self.height}"
         private, twin = get(before, own), get(before, f"twin/{m.twin_id}")
-        work = is_sold * (120 * len(private["series"]) + self.size(m.twin_id) // 8)
+        is_handed = hasattr(m, "receiver")
+        work = (is_sold or is_handed) * (120 * len(private["series"]) + self.size(m.twin_id) // 8)
         self.pay_capped(400 + self.weight(own) + 250 * len(private["collections"]) + work)
         if is_sold:
             need(len(private["series"]) <= 1_536 and self.size(m.twin_id) <= 2 * MIB)
@@ -206,6 +213,8 @@ class Records(OldData, Mending, Allowances):
                 each.sold = each.sold or self.height
             if bindings != self.bindings(m.twin_id, name):
                 self.put_bindings(m, private, name, bindings)
+        if is_handed:
+            second_legs.hand_over(self, m, private)
         if is_sold:
             private |= {"collections": [], "restricted": False}
             private |= {"sold_series": len(private["series"]), "sold_size": self.size(m.twin_id)}
@@ -316,11 +325,10 @@ class Readers(Records):
                 words, rest = content_at(table, name)
                 need(words[0] == "telemetry" and not rest)
             bindings = self.bindings(m.twin_id, name)
-            current = [each.collection for each in bindings if not each.ended and not each.closed]
-            if current == [new.collection]:
+            current = [each for each in bindings if not each.ended and not each.closed]
+            if [(it.named or it.readers, it.keep) for it in current] == [(new.readers, new.keep)]:
                 continue
-            need((m.replaces or not current) and len(bindings) < 256)
-            need(sum(not each.sold for each in bindings) < 100)
+            need(m.replaces or not current)
             record = get(self.state, f"private/{m.twin_id}/telemetry/{name}")
             need(not (record and m.as_of) or record["origin"]["height"] <= m.as_of)
             old[name] = self.bindings(m.twin_id, name)
@@ -328,13 +336,17 @@ class Readers(Records):
             for each in bindings:
                 self.end(each)
             start = max([0] + [each.stop for each in bindings if not (each.erased and m.reopens)])
-            self.put_bindings(m, private, name, [*bindings, replace(new, start=start)])
+            added = second_legs.new_legs(self, m.twin_id, replace(new, start=start))
+            need(len(bindings := bindings + added) <= 256)
+            need(sum(not (each.sold or each.handed) for each in bindings) <= 100)
+            self.put_bindings(m, private, name, bindings)
+            for each in added:
+                self.use(private, each)
         if old:
             if not private["number"]:
                 private["number"] = (get(self.state, "private-twins") or 0) + 1
                 self.put("private-twins", private["number"])
                 self.put(f"twin-number/{private['number']}", m.twin_id)
-            self.use(private, new)
             if any(not each.ended for bindings in old.values() for each in bindings):
                 self.note_in(private["collections"], private)
             self.put_salted(f"private-twin/{m.twin_id}", private)
@@ -361,9 +373,10 @@ class Readers(Records):
                 self.need_agreement(parties)
                 continue
             latest = max(old[::-1], key=lambda each: each.stop)
+            readers = {*latest.named} or latest.left
             if (m.keep_days or END) < (latest.keep or END):
-                self.need_agreement(it for it in parties if has_reader(it, latest.left))
-            self.need_agreement(it for it in parties if loses(it, latest.left, {*m.readers}))
+                self.need_agreement(it for it in parties if has_reader(it, readers))
+            self.need_agreement(it for it in parties if loses(it, readers, {*m.readers}))
 
     def erase_series(self, m: Any) -> Event:
         need(self.record_of(m.twin_id))
@@ -379,13 +392,17 @@ class Readers(Records):
             bindings = self.bindings(m.twin_id, name)
             sold = sum(bool(each.sold) for each in bindings)
             reached = [each for each in bindings if each.owner == owner and not each.erased]
-            need(reached := [each for each in reached if not gone or gone & each.left])
+            need(reached := [it for it in reached if not gone or gone & {*it.left, *it.named}])
+            recent = [*map(id, bindings[-32:])]
             for each in reached:
                 changed.add(each.collection)
                 if gone:
-                    heir = self.remove(m, name, each)
+                    if not (heir := self.remove(m, name, each)):
+                        continue
                     fits = each.sold or len({*private["collections"], heir.collection}) <= 128
                     fits = fits and len(bindings) - (0 if each.sold else sold) < 200
+                    if each.custodian and each.ended:
+                        fits = fits and id(each) in recent and len(bindings) < 192
                     if not each.closed and has_room and fits and len(bindings) < 256:
                         self.use(private, heir)
                         bindings.append(heir)
@@ -402,14 +419,17 @@ class Readers(Records):
 
     unshare_series = erase_series
 
-    def remove(self, m: Any, name: str, binding: Binding) -> Binding:
-        """Removes readers from a binding, and returns the successor that it would have."""
-        old, new = binding.left, binding.left - {*m.readers}
-        need("all" not in new and binding.owner in named(new))
-        for parties in self.parties_by_rule(m.twin_id, name):
-            self.need_agreement(each for each in parties if loses(each, old, new))
-        binding.removed += [[each, self.height] for each in sorted(old - new)]
-        return replace(binding, readers=sorted(new), begun=self.height, removed=[])
+    def remove(self, m: Any, name: str, binding: Binding) -> Binding | None:
+        """Removes readers from a binding, and returns any successor that it would have."""
+        gone, kept = lost_by_unsharing(binding, {*m.readers}), {*binding.named} - {*m.readers}
+        for old, new in ((binding.left, binding.left - gone), ({*binding.named}, kept)):
+            need(old == new or ("all" not in new and binding.owner in named(new)))
+            for parties in self.parties_by_rule(m.twin_id, name):
+                self.need_agreement(each for each in parties if loses(each, old, new))
+        binding.named = sorted(kept) if following(kept) else []
+        binding.removed += [[each, self.height] for each in sorted(gone)]
+        heir = replace(binding, readers=sorted(binding.left), begun=self.height, removed=[])
+        return heir if gone else None
 
     def set_private_model(self, m: Any) -> Event:
         member = self.administered()

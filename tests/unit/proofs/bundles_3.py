@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import cache
 
 from tests.support.execution.chain import MAKER
+from tests.support.execution.legs import FOLLOWING, hand
 from tests.support.execution.protocol_3 import THEM, US
 from tests.support.ledger.wire import put_rule
 from tests.support.proofs.files import ProofFile
@@ -101,10 +102,23 @@ def _changed(it: Holder) -> Iterator[tuple[str, object]]:
     yield "erased and expired", it.claim("samples", (0, 72))
 
 
+def _handed_over(it: Holder) -> Iterator[tuple[str, object]]:
+    """The hand-over states hour 100, but the giver's binding has taken a sample of hour 103."""
+    it.clock_lead_us = 0
+    it.do(op.bind_series("pump", ["cold"], FOLLOWING))
+    late = it.leaf(103, 9.5, series="cold")
+    it.send(4, it.leaf(99, 4.0, series="cold"), late)
+    hand(it, "maker", at(100))
+    it.send(4, it.leaf(101, 5.0, series="cold"))
+    it.send(4, Leaf(late.key, notes=[[at(103), 9.5, [9.0], "a slip"]]))
+    yield "two legs", it.claim("samples", (101, 104), series="cold")
+    yield "one leg", it.claim("samples", (101, 104), MAKER.identity, series="cold")
+
+
 @cache
 def valid() -> dict[str, ProofFile]:
     it = two_days()
-    stages = (_sound, _lacking, _false, _changed)
+    stages = (_sound, _lacking, _false, _changed, _handed_over)
     return {name: it.file(name, claim) for stage in stages for name, claim in stage(it)}
 
 

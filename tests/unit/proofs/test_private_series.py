@@ -72,6 +72,13 @@ def test_the_published_examples_are_up_to_date_and_both_verifiers_agree_on_them(
         assert verdicts == {"PROOF_STATE"}, file.name
 
 
+def test_a_sample_from_after_the_stated_time_of_a_hand_over_is_proven_or_a_gap():
+    whole, part = series("two legs"), series("one leg")
+    assert ([it.value for it in whole.samples], whole.gaps) == ([5.0, 9.0], ())
+    assert [it.value for it in part.samples] == [5.0]
+    assert [(it.kind, it.to_us) for it in part.gaps] == [(GapKind.PRIVATE, at(104))]
+
+
 def test_samples_come_corrected_with_who_stands_for_them():
     it = series("samples")
     assert it.is_complete

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 import pytest
 
 from tests.support.execution.chain import START_US, Chain, member, signer
+from tests.support.execution.legs import FOLLOWING, handing
 from tests.support.execution.protocol_3 import slots
-from tests.support.lengths import by_length, endurance, seeds
+from tests.support.lengths import by_length, endurance, only_full, seeds
 from tests.support.mirror.lake import Files, KeptLake
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import empty_database
@@ -42,6 +43,7 @@ class Period:
     to_us: int = END_US
     samples: list[tuple[int, float]] = field(default_factory=list)
     corrections: int = 0
+    handed_us: int = 0
 
 
 class History:
@@ -166,6 +168,31 @@ class History:
             yield View.open(connection, f"{name}/admin", kept.now_us(), access)
 
 
+class Travels(History):
+    """The twins' readers follow their custody, and hand-overs state earlier times."""
+
+    def begin(self, twin, owner, _readers):
+        self.run(op.bind_series(twin, ["flow"], FOLLOWING), owner)
+        self.periods[twin].append(Period(0, owner, {owner}))
+        self.record(twin, self.periods[twin][-1])
+
+    def shuffle(self):
+        steps = [self.record, self.correct, self.hand] * 3 + [self.seal]
+        for step in self.chance.sample(steps, len(steps)):
+            twin = self.chance.choice("aab")
+            step(twin, self.chance.choice(self.periods[twin]))
+
+    def hand(self, twin, _period):
+        last = self.periods[twin][-1]
+        self.record(twin, last)
+        receiver = self.other_than(min(last.readers - {last.owner}, default=last.owner))
+        last.to_us = self.chance.randint(max(last.from_us, FIRST_US) + 9, self.chain.now_us + 9)
+        operation, by = handing(self.chain, receiver, last.to_us, twin)
+        self.run(operation, *(each.identity.partition("/")[0] for each in by))
+        last.handed_us = self.chain.now_us
+        self.periods[twin].append(Period(last.to_us, last.owner, {last.owner, receiver}))
+
+
 class Expected:
     """A series as those have it who must all be readers: the asker's and the mirror's member."""
 
@@ -181,7 +208,8 @@ class Expected:
         """Returns the last value, unless other readers could have a later one."""
         time_us, value = [(0, None), *self.samples(0, to_us)][-1]
         others = (each for each in self.hidden if each.readers)
-        is_open = any(max(it.from_us, time_us + 1) < min(it.to_us, to_us) for it in others)
+        spans = ((it.from_us, max(it.to_us, it.handed_us)) for it in others)
+        is_open = any(max(start, time_us + 1) < min(end, to_us) for start, end in spans)
         return None if is_open else value
 
     def figures(self, from_us, to_us, step_us=END_US):
@@ -273,11 +301,12 @@ def check(history, name, mirror):
         check_stream(view, fleet, chance.randrange(view.height))
 
 
+@pytest.mark.parametrize("kind", [History, *only_full([Travels])])
 @pytest.mark.parametrize("seed", seeds(2, endurance(full=8, soak=200)))
-def test_any_history_gives_each_member_the_answers_of_a_plain_list(request, tmp_path, seed):
+def test_any_history_gives_each_member_the_answers_of_a_plain_list(request, tmp_path, kind, seed):
     url = empty_database(request, "postgresql" if seed % 2 else "sqlite")
     with ExitStack() as stack:
-        history = History(url, tmp_path, stack, seed)
+        history = kind(url, tmp_path, stack, seed)
         for _ in range(by_length(1, 3)):
             history.shuffle()
             for name in ADMINS:

@@ -1,0 +1,78 @@
+"""Writers and readers of a series for `custodian`, while the clinic's bed changes hands."""
+
+from datetime import timedelta
+
+import pytest
+
+from tests.integration.segments.writing.looking import refused, values
+from twinledger.client import Code, Permission
+from twinledger.client import operations as op
+from twinledger.client.private_series.transport import SegmentTransport
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+
+
+@pytest.fixture
+def ago(site):
+    now = site.now
+    return lambda hours: now - timedelta(hours=hours)
+
+
+def admins(site, *members):
+    return [site.identity(f"{each}/admin") for each in members]
+
+
+def hand(site, twin, giver, receiver, at):
+    site.client(giver).submit(
+        op.hand_over(twin, giver, receiver, at=at), authors=admins(site, giver, receiver)
+    )
+
+
+def legs(site, twin):
+    return [values(site.client(each), twin) for each in ("clinic", "insurer", "maker")]
+
+
+def test_the_last_custodian_sends_a_whole_trip_and_gets_only_its_own_leg(site, clinic, twin, ago):
+    clinic.access.grant(twin, "custodian", [Permission.WRITE], path="telemetry")
+    hand(site, twin, "clinic", "insurer", ago(5))
+    hand(site, twin, "insurer", "maker", ago(3))
+    trip = {"pulse": [(ago(hours), hours) for hours in (6, 5, 4, 3, 2)]}
+    site.client("maker/monitor").twins.record(twin, trip, readers=["custodian"])
+    assert legs(site, twin) == [[6, 5, 4, 3, 2], [5, 4], [3, 2]]
+    assert site.client("maker").twins.get(twin).latest == {"pulse": 2}
+    assert site.client("insurer").twins.get(twin).latest == {}
+    clinic.content.unshare(twin, "pulse", ["custodian"])
+    with refused(Code.SERIES_IS_PRIVATE):
+        site.client("insurer").twins.samples(twin, "pulse")
+    assert values(clinic, twin) == [6, 5, 4, 3, 2]
+
+
+def test_a_running_batcher_follows_a_hand_over_that_overtakes_its_segment(
+    site, clinic, twin, ago, monkeypatch
+):
+    hand(site, twin, "clinic", "insurer", ago(5))
+    stage = SegmentTransport.stage
+
+    async def staged(*arguments, **options):
+        await stage(*arguments, **options)
+        monkeypatch.setattr(SegmentTransport, "stage", stage)
+        async with site.connect("insurer") as giver:
+            operation = op.hand_over(twin, "insurer", "maker", at=ago(3))
+            await giver.submit(operation, authors=admins(site, "insurer", "maker"))
+
+    with site.client("clinic/gateway").twins.batcher(readers=["custodian"]) as batcher:
+        batcher.add(twin, "pulse", 5, at=ago(5))
+        batcher.flush()
+        monkeypatch.setattr(SegmentTransport, "stage", staged)
+        batcher.add(twin, "pulse", 4, at=ago(4))
+        batcher.add(twin, "pulse", 2, at=ago(2))
+    assert legs(site, twin) == [[5, 4, 2], [5, 4], [2]]
+
+
+def test_sharing_keeps_the_custodian_and_a_private_value_refuses_it(site, clinic, twin, ago):
+    clinic.twins.record(twin, {"pulse": [(ago(1), 1)]}, readers=["custodian"])
+    clinic.content.share(twin, "pulse", ["member:insurer:auditor"])
+    (series,) = clinic.twins.get(twin).private_series
+    assert series.latest.named == ("custodian", "member:clinic", "member:insurer:auditor")
+    with refused(Code.BAD_READERS, "only a series"):
+        clinic.content.set(twin, {"price": 7}, readers=["custodian"])
