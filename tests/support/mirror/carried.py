@@ -41,6 +41,6 @@ class Carried(Watched):
         sale.transfer_twin.observed_at_us = at(minutes)
         self.run(sale, by=BOTH)
 
-    def query(self, question, *args, by=UTILITY.identity, height=None, **kwargs):
-        with self.view(by) as view:
+    def query(self, question, *args, reader=UTILITY.identity, height=None, **kwargs):
+        with self.view(reader) as view:
             return question(view if height is None else view.at(height), *args, **kwargs)

@@ -75,22 +75,11 @@ def downgrade(url: str, version: int) -> None:
 
 
 def _undoing(version: int, is_sqlite: bool) -> Iterator[str]:
-    yield from (f"DROP VIEW {name}" for name in reversed(v14._VIEWS))
-    yield from _without_additions(14)
-    if version == 13:
-        return
-    yield from (f"DROP VIEW {name}" for name in v13._VIEWS)
-    yield from _without_additions(13)
-    if version == 12:
-        return
-    yield from _without_additions(12)
-    if version == 11:
-        return
-    yield from _without_additions(11)
-    if version == 10:
-        return
-    yield from _without_additions(10)
-    if version == 9:
+    later_views = {14: v14._VIEWS, 13: v13._VIEWS}
+    for later in range(14, max(version, 9), -1):
+        yield from (f"DROP VIEW {name}" for name in reversed(later_views.get(later, {})))
+        yield from _without_additions(later)
+    if version >= 9:
         return
     yield from undo_version_9(is_sqlite)
     if version == 8:

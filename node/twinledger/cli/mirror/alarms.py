@@ -40,7 +40,7 @@ twinledger alarm list --twin pump-7 --closed --devnet D
 @click.option("--name", metavar="NAME", callback=escaping(escape_path), help="Only this event.")
 @click.option("--rule", metavar="MEMBER/NAME", help="Only those that this rule raised.")
 @click.option("--model", metavar="MODEL", help="Only twins of this model and its subtypes.")
-@click.option("--owner", metavar="MEMBER", help="Only twins of this member.")
+@click.option("--owner", metavar="MEMBER", help="Only twins that this member owns today.")
 @click.option("--each", is_flag=True, help="List each alarm, not the newest of each twin and name.")
 @click.option("--closed", is_flag=True, help="List each closed alarm, with who closed it and why.")
 @click.option(
@@ -124,6 +124,7 @@ def _print_alarms(alarms: list[RaisedAlarm], counts: list[int], *, full: bool) -
     notes += [
         f"{it.twin_id}, {it.name}: {sentences.correction(it)}" for it in alarms if it.correction
     ]
+    notes += [f"{it.twin_id}, {it.name}: {sentences.custody(it)}" for it in alarms if it.custodians]
     for note in dict.fromkeys(notes):
         print_sentence(note)
     for note in dict.fromkeys(_outdated(it) for it in alarms if it.is_outdated):

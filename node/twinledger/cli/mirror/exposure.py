@@ -22,6 +22,8 @@ from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
 from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.reading.custody import Holder
+from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.paging import PAGE_MAX
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -58,11 +60,19 @@ def _full_name(mirror: MirrorReader, rule: str) -> str:
     example="""
 twinledger alarm time cold --from 2026-03-01T00:00Z --to 2026-04-01T00:00Z --devnet D
 twinledger alarm time maker/cold --twin box-5 --from now-7d --devnet D
+twinledger alarm time maker/cold --group-by custodian --devnet D
 """
 )
 @click.argument("rule")
 @click.option(
     "--twin", "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), help="Only this twin."
+)
+@click.option("--held-by", metavar="MEMBER", help="Only the times in this member's custody.")
+@click.option("--owned-by", metavar="MEMBER", help="Only the times in which this member was owner.")
+@click.option(
+    "--group-by",
+    type=click.Choice([each.value for each in Holder]),
+    help="Add up the times of each custodian or owner apart.",
 )
 @_period_options
 @mirror_options
@@ -71,7 +81,9 @@ def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None
 
     It goes by the corrected readings and their own times, and counts episodes that are too short
     for an alarm too. It reads the database of your member's mirror with your identity's rights.
+    Asked by custodian or owner, it splits an episode where the twin changed hands.
     """
+    wanted["holding"] = Holding.of(*map(wanted.pop, ("held_by", "owned_by", "group_by")))
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
         answer = mirror.ask(exposure.time_out_of_range, _full_name(mirror, rule), **wanted)
@@ -79,12 +91,31 @@ def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None
         print_json(answer)
         return
     print_sentence(answer.summary)
+    group = [it.upper() for it in [wanted["holding"].group_by] if it]
+    if answer.members and not wanted["after"]:
+        sums = [
+            (
+                it.member,
+                sentences.minutes(it.held_us),
+                f"{it.affected} of {it.twins}",
+                it.remarks or None,
+            )
+            for it in answer.members
+        ]
+        print_table((*group, "MINUTES", "TWINS", "REMARKS"), sums)
+        click.echo()
     if answer.items:
         rows = [
-            (it.twin_id, sentences.minutes(it.held_us), it.episodes, it.remarks or None)
+            (
+                it.twin_id,
+                *[it.member] * len(group),
+                sentences.minutes(it.held_us),
+                it.episodes,
+                it.remarks or None,
+            )
             for it in answer.items
         ]
-        print_table(("TWIN", "MINUTES", "EPISODES", "REMARKS"), rows)
+        print_table(("TWIN", *group, "MINUTES", "EPISODES", "REMARKS"), rows)
     if answer.next:
         click.echo(f"There are more; add --after {answer.next}")
 

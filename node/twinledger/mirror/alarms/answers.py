@@ -131,6 +131,18 @@ class AlarmCorrection:
 
 
 @dataclass(frozen=True, slots=True)
+class AlarmCustodian:
+    """A member that had the twin during an alarm.
+
+    Attributes:
+        held_us: Its part of the episode; None without one, and for a sum of several spells.
+    """
+
+    member: str
+    held_us: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class RaisedAlarm:
     """An episode with the events that its rule raised, or an event that has no episode.
 
@@ -162,6 +174,8 @@ class RaisedAlarm:
         seen_at_us: In a list, up to when the readings were checked. Give it with a closing, so that
             this covers nothing that came later. None if no rule of its twin raises its name.
             It is 0 while the alarm cannot be closed, because its twin is being checked.
+        custodians: Who had the twin when it began, and then during its episode. Empty if the twin
+            was never handed over.
     """
 
     twin_id: str
@@ -187,6 +201,7 @@ class RaisedAlarm:
     summary: str = ""
     is_outdated: bool = False
     seen_at_us: int | None = field(default=None, compare=False)
+    custodians: tuple[AlarmCustodian, ...] = ()
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
@@ -215,6 +230,7 @@ def without_private_values(alarm: RaisedAlarm) -> RaisedAlarm:
         return alarm
     origin = replace(alarm.origin, observed_at_us=None)
     alarm = replace(alarm, episode=None, correction=None, holds=None, is_outdated=False)
+    alarm = replace(alarm, custodians=())
     summary = f"{alarm.twin_id}: {alarm.name}, by private readings."
     time_us = origin.block_time_us
     return replace(alarm, origin=origin, time_us=time_us, summary=summary, explanation="")

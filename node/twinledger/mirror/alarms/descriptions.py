@@ -1,5 +1,6 @@
 """Makes the answer for a raised event or for a row of `episode_alarms`, by the reader's rights."""
 
+from collections import Counter
 from dataclasses import replace
 from typing import Final
 
@@ -12,6 +13,7 @@ from twinledger.mirror.alarms import access, sentences
 from twinledger.mirror.alarms.answers import (
     NOTICES,
     AlarmClosing,
+    AlarmCustodian,
     RaisedAlarm,
     Spell,
 )
@@ -20,9 +22,12 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
 from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading import custody
 from twinledger.mirror.reading.sql import large_values, rights
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.custody import find_custody
 from twinledger.twins.records import Origin
 from twinledger.twins.rules.records import version_name
 
@@ -42,7 +47,7 @@ _RESOLVED: Final = {
 
 def of_event(view: View, twin_id: str, version: int) -> RaisedAlarm:
     """Returns the event that gave a twin a version. It must exist, and be readable."""
-    return _summed_up(_event(view, twin_id, version))
+    return _summed_up(view, _event(view, twin_id, version))
 
 
 def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
@@ -71,7 +76,7 @@ def of_row(view: View, row: Alarm, *, is_private: bool) -> RaisedAlarm:
         )
         if row.kind == Kind.FAILURE and row.reason:
             alarm = replace(alarm, explanation=f"The rule {alarm.rule} failed: {row.reason}.")
-    return _summed_up(alarm)
+    return _summed_up(view, alarm)
 
 
 def is_corrected_away(view: View, row: Alarm | None) -> bool:
@@ -94,8 +99,30 @@ def reach_us(view: View, row: Alarm) -> int:
     return max(row.time_us, view.visibility.time_us if is_running else row.counted_us)
 
 
-def _summed_up(alarm: RaisedAlarm) -> RaisedAlarm:
+def _summed_up(view: View, alarm: RaisedAlarm) -> RaisedAlarm:
+    alarm = replace(alarm, custodians=_custodians(view, alarm))
     return replace(alarm, summary=sentences.summary(alarm))
+
+
+def _custodians(view: View, alarm: RaisedAlarm) -> tuple[AlarmCustodian, ...]:
+    twin_id, spell = alarm.twin_id, alarm.episode
+
+    def load() -> list[custody.Tenure]:
+        if find_custody(view.state, twin_id) is None:
+            return []
+        return custody.tenures(view, [twin_id], custody.Holder.CUSTODIAN)[twin_id]
+
+    from_us = spell.start_us if spell else alarm.time_us
+    to_us = from_us + (spell.held_us if spell else 0)
+    if spell and spell.is_sum:
+        to_us = spell.end_us or view.visibility.time_us
+    held = Counter[str]()
+    for member, period in view.once((_custodians, twin_id), load):
+        if part := period.within(Period.of(from_us, max(to_us, from_us + 1))):
+            held[member] += min(part.to_us, to_us) - part.from_us
+    is_timed = spell is not None and not spell.is_sum
+    every = (AlarmCustodian(member, us if is_timed else None) for member, us in held.items())
+    return () if "" in held else tuple(every)
 
 
 def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:

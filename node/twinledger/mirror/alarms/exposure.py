@@ -12,9 +12,15 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import first_few
-from twinledger.mirror.alarms import access, coverage, sentences
+from twinledger.mirror.alarms import access, coverage
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.alarms.coverage import NOT_CHECKED, Store, opened_stores
+from twinledger.mirror.alarms.exposure_sums import (
+    Exposure,
+    TwinExposure,
+    by_member,
+    by_twin_and_member,
+)
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
@@ -24,10 +30,10 @@ from twinledger.mirror.episodes.splices import OF_LAYER, episode_of
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page, is_series
+from twinledger.mirror.reading.holding import ANYBODY, Holding
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 
@@ -41,88 +47,13 @@ _NEAR: Final = f"""FROM episodes WHERE {OF_LAYER} AND start_us >= coalesce(
     AND coalesce(end_us, {END_US}) > ? AND start_us < ?"""
 
 
-@dataclass(frozen=True, slots=True)
-class TwinExposure:
-    """One twin's part of a period.
-
-    Attributes:
-        held_us: For how long the condition held, however short each episode was.
-        unconfirmed_us: The further time since the last reading, if that met the condition.
-        gap_us: At most so much of `held_us` lies in gaps, and rests on a value that holds.
-        recorded_held_us: `held_us` without corrections; None if they change nothing.
-        first_us: With `last_us`, its first and last sample in the period, if it has any.
-        not_checked: Why parts of the period were not checked. The condition may have held there.
-    """
-
-    twin_id: str
-    rule_version: int
-    episodes: int
-    held_us: int
-    unconfirmed_us: int
-    gap_us: int
-    recorded_held_us: int | None
-    first_us: int | None
-    last_us: int | None
-    not_checked: tuple[str, ...]
-
-    @property
-    def remarks(self) -> str:
-        """The limits of its figures, in words."""
-        remarks = [f"not fully checked, since {reason}" for reason in self.not_checked]
-        if self.gap_us:
-            remarks.append(f"up to {sentences.minutes(self.gap_us)} of them in gaps of the data")
-        if self.unconfirmed_us:
-            remarks.append(
-                f"perhaps {sentences.length(self.unconfirmed_us)} more, without readings"
-            )
-        if self.recorded_held_us is not None:
-            remarks.append(f"{sentences.minutes(self.recorded_held_us)} minutes before corrections")
-        return "; ".join(remarks)
-
-
-@dataclass(frozen=True, slots=True)
-class Exposure:
-    """The sums of all twins, and a page of those, the longest time first.
-
-    Attributes:
-        affected: The twins with an episode.
-        complete: Whether all of the period was checked for every twin that you may see.
-        next: The cursor of the next page, or None.
-    """
-
-    rule: str
-    twins: int
-    affected: int
-    held_us: int
-    unconfirmed_us: int
-    gap_us: int
-    complete: bool
-    items: tuple[TwinExposure, ...]
-    next: str | None
-    height: int
-    warnings: tuple[str, ...]
-
-    @property
-    def summary(self) -> str:
-        """The answer in words."""
-        subject, twins = f"condition of {self.rule}", plural(self.twins, "twin")
-        if self.affected:
-            length = "at least " * (not (self.complete or self.gap_us)) + sentences.length(
-                self.held_us
-            )
-            gaps = f" Up to {sentences.length(self.gap_us)} of that had no readings." * bool(
-                self.gap_us
-            )
-            share = f", on {self.affected:,} of {twins}" if self.twins > 1 else ""
-            return f"The {subject} held for {length}{share}.{gaps}"
-        if self.complete:
-            return f"No reading of {twins} met the {subject}."
-        return f"Whether the {subject} held is not known: not all was checked."
-
-
 @dataclass(slots=True)
 class _Subject:
-    """A track as one reader has it. `blind` has the periods that are not checked, with reasons."""
+    """A track as one reader has it. `blind` has the periods that are not checked, with reasons.
+
+    `period` is the time that is asked about, and `is_given` says up to which of its ends readings
+    are expected.
+    """
 
     store: Connection
     track: Track
@@ -130,6 +61,9 @@ class _Subject:
     blind: list[tuple[int, int, str]] = field(default_factory=list)
     times_us: list[int] = field(default_factory=list)
     has_blank: bool = False
+    period: Period = ALWAYS
+    is_given: tuple[bool, bool] = (False, False)
+    member: str = ""
 
     def clear(self) -> Iterator[Period]:
         """Yields the times between the blind ones."""
@@ -154,31 +88,39 @@ def time_out_of_range(
     to_us: int | None = None,
     limit: int = 100,
     after: str | None = None,
+    holding: Holding = ANYBODY,
 ) -> Exposure:
     """Returns for how long a rule's condition held, by the readings' own times.
+
+    With a `holding`, an episode that lasts across a hand-over or sale is split there.
 
     Raises:
         LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_REQUEST, BAD_CURSOR or
             ANSWER_TOO_LARGE.
     """
     check_limit(limit)
-    paging = Paging.resume(view, after, ("time out of range", rule, twin_id), int)
+    paging = Paging.resume(
+        view, after, ("time out of range", rule, twin_id, *[holding] * bool(holding)), int
+    )
     period = _period(view, from_us, to_us)
     with opened_stores(view) as stores:
         subjects, warnings = _subjects(view, stores, rule, twin_id)
-        _find_samples(view, subjects, period)
-        _find_blanks(view, subjects, period, (from_us is not None, to_us is not None))
-        every = [_exposure(view, it, period) for it in subjects]
+        is_given = from_us is not None, from_us is not None or to_us is not None
+        subjects = _cut(view, subjects, holding, period, is_given, warnings)
+        _find_samples(view, subjects)
+        _find_blanks(view, subjects)
+        parts = (_exposure(view, it) for it in subjects)
+        every = by_twin_and_member(parts)
     every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
     for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
-        twin_ids = [it.twin_id for it in every if reason in it.not_checked]
+        twin_ids = [*dict.fromkeys(it.twin_id for it in every if reason in it.not_checked)]
         warnings.append(f"{NOT_CHECKED}, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
     first = max(paging.position[0], 0) if paging.position else 0
     page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
     return Exposure(
         rule=rule,
-        twins=len(every),
-        affected=sum(bool(it.episodes) for it in every),
+        twins=len({it.twin_id for it in every}),
+        affected=len({it.twin_id for it in every if it.episodes}),
         held_us=sum(it.held_us for it in every),
         unconfirmed_us=sum(it.unconfirmed_us for it in every),
         gap_us=sum(it.gap_us for it in every),
@@ -187,7 +129,34 @@ def time_out_of_range(
         next=page.next,
         height=view.height,
         warnings=tuple(warnings),
+        members=by_member(every) if holding.group_by else (),
+        holding=holding.words.lstrip(),
     )
+
+
+def _cut(
+    view: View,
+    subjects: Sequence[_Subject],
+    holding: Holding,
+    period: Period,
+    is_given: tuple[bool, bool],
+    warnings: list[str],
+) -> list[_Subject]:
+    """Returns a subject for each part of a twin's time that counts, and adds to the warnings."""
+    by_twin = {it.track.twin_id: it for it in subjects}
+    shares, notes = holding.cut(view, [*by_twin], period)
+    warnings += notes
+    if subjects and not shares and holding:
+        warnings.append(holding.nothing_warning("None of these twins was"))
+    result = []
+    for twin_id, member, part in shares:
+        ends = (
+            is_given[0] or part.from_us > period.from_us,
+            is_given[1] or part.to_us < period.to_us,
+        )
+        own = by_twin[twin_id]
+        result.append(replace(own, times_us=[], period=part, is_given=ends, member=member))
+    return result
 
 
 def episodes(
@@ -213,10 +182,10 @@ def episodes(
         subjects, warnings = _subjects(view, stores, rule, twin_id)
         for it in subjects:
             for start_us, end_us, reason in it.blind:
-                if _common(period, Period(start_us, end_us)):
+                if period.within(Period(start_us, end_us)):
                     spells.append(Spell(start_us, _end(end_us), not_checked=reason))
             for clear in it.clear():
-                if part := _common(period, clear):
+                if part := period.within(clear):
                     query = f"SELECT * {_NEAR} ORDER BY start_us DESC LIMIT {limit + 1:d}"
                     rows = all_rows(it.store, query, *it.near(part))
                     spells += [_spell(it, episode_of(row), clear) for row in rows]
@@ -230,11 +199,6 @@ def _period(view: View, from_us: int | None, to_us: int | None) -> Period:
         raise LedgerError(Code.BAD_REQUEST, "the period ends before it begins")
     last_us = view.visibility.time_us + SAMPLE_LEAD_US_MAX + 1
     return Period(*(max(0, min(it, last_us)) for it in Period.of(from_us, to_us)))
-
-
-def _common(one: Period, other: Period) -> Period | None:
-    part = Period(max(one.from_us, other.from_us), min(one.to_us, other.to_us))
-    return part if part.from_us < part.to_us else None
 
 
 def _end(end_us: int) -> int | None:
@@ -286,9 +250,9 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         it.blind.append((from_us, later[0][0] if later else END_US, reason))
 
 
-def _find_samples(view: View, subjects: Sequence[_Subject], period: Period) -> None:
+def _find_samples(view: View, subjects: Sequence[_Subject]) -> None:
     wanted = [
-        (it, Lookup(source, *period, as_recorded=False))
+        (it, Lookup(source, *it.period, as_recorded=False))
         for it in subjects
         for source in (it.inputs.sources if it.inputs else ())
         if is_series(source.key)
@@ -300,17 +264,20 @@ def _find_samples(view: View, subjects: Sequence[_Subject], period: Period) -> N
             it.times_us += [reading[0] for reading in own]
 
 
-def _find_blanks(
-    view: View, subjects: Sequence[_Subject], period: Period, is_given: tuple[bool, bool]
-) -> None:
+def _find_blanks(view: View, subjects: Sequence[_Subject]) -> None:
     """Looks for a tenth of the period without readings. In a large fleet, only at its ends."""
     wanted = list[tuple[_Subject, list[Lookup]]]()
     for it in subjects:
         if not (it.inputs and it.times_us):
             continue
-        first_us, last_us = min(it.times_us), max(it.times_us)
+        first_us, last_us, period, is_given = (
+            min(it.times_us),
+            max(it.times_us),
+            it.period,
+            it.is_given,
+        )
         from_us = period.from_us if is_given[0] else first_us
-        to_us = min(period.to_us, view.visibility.time_us) if any(is_given) else last_us
+        to_us = min(period.to_us, view.visibility.time_us) if is_given[1] else last_us
         step_us = max((to_us - from_us) // _SLICES, HOUR_US)
         it.has_blank = max(first_us - from_us, to_us - last_us) > step_us
         if len(subjects) <= _SLICED_MAX and not it.has_blank:
@@ -324,9 +291,10 @@ def _find_blanks(
         it.has_blank |= not any([*islice(readings, len(own))])
 
 
-def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
+def _exposure(view: View, it: _Subject) -> TwinExposure:
     refuse_when_late(view.connection)
-    reasons = {reason for *ends, reason in it.blind if _common(period, Period(*ends))}
+    period = it.period
+    reasons = {reason for *ends, reason in it.blind if period.within(Period(*ends))}
     has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
     if has_samples and not it.times_us and not reasons:
         reasons.add("the period has no readings")
@@ -336,7 +304,7 @@ def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
         count(end_us), sum(gap_us) {_NEAR} GROUP BY state, reason"""
     for as_recorded in it.track.layers:
         count = held_us = open_us = gap_us = 0
-        for part in filter(None, (_common(period, clear) for clear in it.clear())):
+        for part in filter(None, (period.within(clear) for clear in it.clear())):
             for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
                 it.store, query, *it.near(part, as_recorded=as_recorded)
             ):
@@ -354,6 +322,7 @@ def _exposure(view: View, it: _Subject, period: Period) -> TwinExposure:
         *(it.track.twin_id, it.track.rule_version, *sums[0]),
         sums[-1][1] if sums[-1][1] != sums[0][1] else None,
         *(min(it.times_us, default=None), max(it.times_us, default=None), tuple(sorted(reasons))),
+        it.member,
     )
 
 

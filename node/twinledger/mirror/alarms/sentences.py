@@ -91,14 +91,26 @@ def outdated(alarm: RaisedAlarm, episodes: str) -> str:
 
 
 def summary(alarm: RaisedAlarm) -> str:
-    """Returns one sentence with the twin, the name and the figures."""
+    """Returns a sentence with the twin, the name and the figures, and one with its custodians."""
     subject = f"{phrases.name(alarm.twin_id)}: {phrases.name(alarm.name)}"
     subject = phrases.without_escapes(subject)
     if alarm.explanation:
         return f"{subject}. {alarm.explanation}"
     value = "" if alarm.value is None else f" ({phrases.value(alarm.value)})"
     text = f" {figures(alarm)}" if alarm.episode else f"{value} on {phrases.moment(alarm.time_us)}"
-    return f"{subject}{text}{f' ({words})' if (words := status(alarm)) else ''}."
+    text = f"{subject}{text}{f' ({words})' if (words := status(alarm)) else ''}."
+    return f"{text} {custody(alarm)}".rstrip()
+
+
+def custody(alarm: RaisedAlarm) -> str:
+    """Returns a sentence with who had its twin, and for how long; or nothing."""
+    if not alarm.custodians[1:]:
+        return "".join(f"{it.member} had it then." for it in alarm.custodians)
+    first, *later = (
+        it.member if it.held_us is None else f"{it.member} ({length(it.held_us)})"
+        for it in alarm.custodians
+    )
+    return f"It began with {first}, and went on with {phrases.listing(later)}."
 
 
 def closing_step(alarm: RaisedAlarm) -> tuple[Step, dict[str, object]]:

@@ -10,7 +10,7 @@ Read in this order:
 * `models` and `filtering`: which twins a query is about; `warnings` with `operand_checks`;
 * the queries: `twins` with `details` and `path_values`, `history`, `custody`, `facets`,
   `chain`, `consortium`, `overview`, and `rules`;
-* `series`, the queries about values over time;
+* `series`, the queries about values over time; `holding` cuts their period by who had a twin;
 * `contents`, the one query that also needs the node: private values and files;
 * `sql`, from which the queries about twins are built; `sql.private` adds private samples.
 """

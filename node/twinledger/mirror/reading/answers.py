@@ -494,6 +494,8 @@ class RankedTwin:
         increase: How much a counter rose; None unless the ranking is by that.
         unconverted: None unless its figures were converted.
         corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
+        owner: Its owner today.
+        member: In a ranking by custodian or owner, the one whose time the figures are of.
     """
 
     id: str
@@ -512,6 +514,27 @@ class RankedTwin:
     increase: float | None = None
     unconverted: Unconverted | None = None
     corrections: int = 0
+    member: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RankedMember:
+    """A member with the statistics of all numbers from the times in which it had its `twins`.
+
+    Attributes:
+        min_twin: The twin with the least number; `max_twin` has the greatest.
+    """
+
+    member: str
+    twins: int
+    count: int
+    min: float
+    max: float
+    sum: float
+    mean: float
+    increase: float | None
+    min_twin: str
+    max_twin: str
 
 
 class UnrankedReason(StrEnum):
@@ -549,6 +572,8 @@ class Ranking:
     Attributes:
         unranked: All other twins that meet the filter and that the reader may see.
         gaps: What it lacks of private series; absent if nothing. `warnings` name their twins.
+        members: If it is grouped, all members in order. A twin is listed, and counts in `total`,
+            once for each of them.
     """
 
     twins: tuple[RankedTwin, ...]
@@ -558,6 +583,7 @@ class Ranking:
     warnings: tuple[str, ...] = ()
     unranked: tuple[Unranked, ...] = ()
     gaps: tuple[Gap, ...] = ()
+    members: tuple[RankedMember, ...] = ()
 
     def to_json(self) -> Any:
         """Returns its JSON form."""

@@ -133,7 +133,7 @@ def _owners(view: View, twin_ids: Sequence[str]) -> dict[str, list[Any]]:
         _CHANGE.key == "owner",
         _CHANGE.height <= view.height,
     )
-    rows = defaultdict(list)
+    rows = defaultdict[str, list[Any]](list)
     for row in view.rows(query.order_by(_CHANGE.twin_id, _CHANGE.version)):
         rows[row.twin_id].append(row)
     return rows
@@ -180,9 +180,9 @@ def tenures(view: View, twin_ids: Sequence[str], holder: Holder) -> dict[str, li
 
 
 def _tenures(owners: Sequence[Any], entries: Sequence[Any]) -> list[Tenure]:
+    legs = _owner_legs(owners, entries[0] if entries else None)
     starts = [(INT_MIN, "")]
-    for leg in _owner_legs(owners, entries[0] if entries else None):
-        starts.append((INT_MIN if leg.from_us is None else leg.from_us, leg.member * leg.exact))
+    starts += [(INT_MIN if it.from_us is None else it.from_us, it.member * it.exact) for it in legs]
     starts += [(each.since_us, each.receiver) for each in entries]
     result = list[Tenure]()
     for (from_us, member), (to_us, _) in pairwise([*starts, (INT_MAX, "")]):

@@ -332,5 +332,6 @@ def _incoming(moment: Moment, twin_id: str) -> list[Link]:
 def _policy(view: View, twin_id: str) -> TwinPolicy:
     twin = view.twin(twin_id)
     rules, sign_offs, partial = view.visibility.policy(twin)
-    fleet_rules = view.visibility.access(twin).policy.fleet_rules
-    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height, fleet_rules)
+    access = view.visibility.access(twin)
+    others = access.policy.fleet_rules, None if access.custodian == twin.owner else access.custodian
+    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height, *others)

@@ -131,8 +131,8 @@ async def _filtering(request: Request) -> ApiRequest:
     for name, _ in pairs:
         if name in _NOT_CONDITIONS:
             detail = (
-                f"{_unknown(request, name)}, and the filters id, model, owner, custodian and retired;"
-                f" write {name}.eq to test a value of that name"
+                f"{_unknown(request, name)}, and the filters id, model, owner, custodian and"
+                f" retired; write {name}.eq to test a value of that name"
             )
             raise LedgerError(Code.BAD_REQUEST, detail)
     _check_times(request)
@@ -276,3 +276,16 @@ AllColumns = Annotated[
 ]
 After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]
 Limit = Annotated[int, Query(ge=1, description="The most entries.")]
+HeldBy = Annotated[
+    str | None,
+    Query(description="Count only the times in which this member had each twin in its custody."),
+]
+OwnedBy = Annotated[
+    str | None, Query(description="Count only the times in which this member owned each twin.")
+]
+GroupBy = Annotated[
+    str | None,
+    Query(
+        description="`custodian` or `owner`: add `members`, with the figures of each one's times."
+    ),
+]

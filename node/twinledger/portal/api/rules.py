@@ -10,11 +10,13 @@ from twinledger.mirror import bindings
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm, Spell
+from twinledger.mirror.alarms.exposure_sums import Exposure
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.rules import RuleSummary
 from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.answers import RuleCheck, Trial
@@ -22,7 +24,10 @@ from twinledger.portal.api.dependencies import (
     After,
     Asker,
     From,
+    GroupBy,
+    HeldBy,
     Limit,
+    OwnedBy,
     Since,
     To,
     TwinId,
@@ -119,7 +124,9 @@ async def _alarm_filter(
     model: Annotated[
         str | None, Query(description="Only twins of this model, its subtypes and later versions.")
     ] = None,
-    owner: Annotated[str | None, Query(description="Only twins of this member.")] = None,
+    owner: Annotated[
+        str | None, Query(description="Only twins that this member owns today.")
+    ] = None,
 ) -> AlarmFilter:
     return AlarmFilter.of(
         closed=closed,
@@ -162,7 +169,7 @@ async def list_alarm_groups(
     return await page_answer(asker.request, page)
 
 
-@router.get("/rules/{member}/{name}/time-out-of-range", **describe(exposure.Exposure))
+@router.get("/rules/{member}/{name}/time-out-of-range", **describe(Exposure))
 async def get_time_out_of_range(
     asker: Asker,
     member: _Member,
@@ -172,10 +179,14 @@ async def get_time_out_of_range(
     to: To = None,
     limit: Limit = 100,
     after: After = None,
+    held_by: HeldBy = None,
+    owned_by: OwnedBy = None,
+    group_by: GroupBy = None,
 ) -> Response:
     """Returns for how long a `when` held in a period: for all its twins, and for each.
 
-    It goes by the corrected readings and their own times, and counts short episodes too.
+    It goes by the corrected readings and their own times, and counts short episodes too. With
+    `held_by`, `owned_by` or `group_by`, an episode is split where the twin changed hands.
     """
     await coverage.wait(asker.mirror, asker.identity)
     answer = await asker.ask(
@@ -186,6 +197,7 @@ async def get_time_out_of_range(
         to_us=time_of("to", to),
         limit=limit,
         after=after,
+        holding=Holding.of(held_by, owned_by, group_by),
     )
     return await json_answer(answer)
 

@@ -98,7 +98,7 @@ _ABSENT_IF_EMPTY: Final[dict[type, tuple[str, ...]]] = {
     Totals: ("gaps",),
     Transaction: ("approval_attempts",),
     TransactionReceipt: ("approvals",),
-    TwinPolicy: ("fleet_rules",),
+    TwinPolicy: ("fleet_rules", "custodian"),
     TwinUpdate: ("approval",),
 }
 """The fields that a record's JSON has only if they hold something."""

@@ -1,12 +1,13 @@
 """Routes for values over time: samples, buckets, totals, rankings and corrections."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from functools import partial
 from operator import attrgetter
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, NamedTuple
 
-from fastapi import APIRouter, Path, Query, Response
+from fastapi import APIRouter, Depends, Path, Query, Response
 
 from twinledger.client import Proof
 from twinledger.inputs.durations import FROM_NOW
@@ -20,8 +21,10 @@ from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.series import (
     corrections,
+    held_ranking,
     ranking,
     recorded_hours,
     samples,
@@ -44,6 +47,9 @@ from twinledger.portal.api.dependencies import (
     At,
     FilteringAsker,
     From,
+    GroupBy,
+    HeldBy,
+    OwnedBy,
     To,
     TwinId,
     ValuePath,
@@ -75,6 +81,9 @@ _RANKING_COLUMNS: Final = (
     *fields(id=Kind.TEXT, model=Kind.TEXT, owner=Kind.TEXT, unit=Kind.TEXT),
     *_FIGURES,
     Column("authors", Kind.TEXT, lambda twin: " ".join(twin.reporters.authors)),
+)
+_MEMBER_COLUMNS: Final = fields(
+    member=Kind.TEXT, twins=Kind.INTEGER, min_twin=Kind.TEXT, max_twin=Kind.TEXT
 )
 _INCREASE: Final = fields(increase=Kind.DOUBLE)
 _CORRECTIONS: Final = fields(corrections=Kind.INTEGER)
@@ -333,9 +342,14 @@ async def get_totals(
         Query(description="Add `buckets` with the totals of each `1d`, `1w`, `1mo` or `1y`."),
     ] = None,
     tz: Zone = None,
+    held_by: HeldBy = None,
+    owned_by: OwnedBy = None,
 ) -> Response:
-    """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
-    zone = _zone(tz)
+    """Returns count, minimum, maximum, sum and mean of a series over whole hours.
+
+    `held_by` and `owned_by` cut those hours exactly where the twin changed hands.
+    """
+    zone, holding = _zone(tz), Holding.of(held_by, owned_by)
     from_us = hour_bound(start, _time("from", start, zone) or 0, is_end=False)
     to_us = hour_bound(to, _time("to", to, zone) or 0, is_end=True)
     bounds = (each for each in (from_us, to_us) if each % HOUR_US)
@@ -344,9 +358,14 @@ async def get_totals(
     query = (twin, series, from_us, to_us)
     if not options.wanted:
         steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
-        result = await asker.ask(totals.of_series, *query, hourly=hourly, steps=steps)
+        result = await asker.ask(
+            totals.of_series, *query, hourly=hourly, steps=steps, holding=holding
+        )
         result = replace(result, warnings=(*warnings, *result.warnings))
         return await options.proven(result, twin, None)
+    if holding:
+        detail = "a proof of totals is of whole hours; for a member's time, ask for evidence"
+        raise LedgerError(Code.BAD_REQUEST, detail)
     check_hours(from_us, to_us, zone)
     if every is not None:
         raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
@@ -367,10 +386,31 @@ def _proven_totals(
     return SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
 
 
+class _Either(NamedTuple):
+    """Parameters by their plain names, which may mean values, and by those with `twin:`."""
+
+    given: dict[str, str | None]
+    certain: dict[str, str]
+
+
+async def _holding(
+    held_by: HeldBy = None,
+    owned_by: OwnedBy = None,
+    group_by: GroupBy = None,
+    held: Annotated[str | None, Query(alias="twin:held_by", include_in_schema=False)] = None,
+    owned: Annotated[str | None, Query(alias="twin:owned_by", include_in_schema=False)] = None,
+    group: Annotated[str | None, Query(alias="twin:group_by", include_in_schema=False)] = None,
+) -> _Either:
+    given = {"held_by": held_by, "owned_by": owned_by, "group_by": group_by}
+    certain = zip(given, (held, owned, group), strict=True)
+    return _Either(given, {name: text for name, text in certain if text is not None})
+
+
 @router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)
 async def rank_twins(
     asker: FilteringAsker,
     path: ValuePath,
+    holders: Annotated[_Either, Depends(_holding)],
     start: From = None,
     to: To = None,
     by: Annotated[Statistic, Query(description="The figure to rank by.")] = Statistic.MEAN,
@@ -385,20 +425,23 @@ async def rank_twins(
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
     where, warnings = asker.where, list[str]()
-    given = {"tz": tz, "to_unit": to_unit, "counter_kind": counter_kind}
+    given = {"tz": tz, "to_unit": to_unit, "counter_kind": counter_kind, **holders.given}
     for name, text in given.items():
         # Any other parameter is a condition, and programs may test a value of this name.
         if text is not None and await asker.ask_at(at, ranking.is_a_value, name, asker.where):
             conditions = (*where.conditions, *filters.parse([(name, text)]).conditions)
             where, given[name] = replace(where, conditions=conditions), None
             warnings.append(f"Twins have a value called {name}, so {name}= tests it, as a filter.")
+            warnings += [f"For its other meaning, write twin:{name}=."] * (name in holders.given)
+    holding = Holding.of(**{name: given[name] for name in holders.given} | holders.certain)
     unit = units.parse_unit(given["to_unit"])
     from_us, to_us = _period(start, to, _zone(given["tz"]))
     result = await asker.ask_at(
         at,
-        ranking.rank,
+        held_ranking.rank,
         path,
         where,
+        holding,
         from_us=from_us,
         to_us=to_us,
         by=by,
@@ -407,22 +450,29 @@ async def rank_twins(
         unit=unit,
         counter_kind=_counter_kind(given["counter_kind"], increase=by is Statistic.INCREASE),
     )
-    unmarked = [each.id for each in result.twins if each.retired and not all_columns]
-    if unmarked and form != "json":
-        warnings.append(
-            f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
-        )
-    if form != "json":  # a file has neither `unranked` nor `total`
-        warnings += unranked.other_kinds_warning(result, path)
-    if form != "json" and result.total > len(result.twins):
-        warnings.append(
-            f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."
-        )
     result = replace(result, warnings=(*warnings, *result.warnings))
+    increase = _INCREASE if by is Statistic.INCREASE else ()
+    if holding.group_by:
+        unit_column = Column("unit", Kind.TEXT, lambda _: result.unit)
+        columns = (*_MEMBER_COLUMNS, unit_column, *_FIGURES, *increase)
+        return await whole_answer(form, result, f"ranking-{path}", columns, result.members)
+    if form != "json":
+        notes = _file_warnings(result, path, all_columns=all_columns)
+        others = result.warnings[len(warnings) :]
+        result = replace(result, warnings=(*warnings, *notes, *others))
     retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
-    columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))
+    columns = (*_RANKING_COLUMNS, *retired, *increase)
     if any(twin_name(each.id) != each.id for each in result.twins):
         columns = (*columns, OWN_NAME)
     if any(each.corrections for each in result.twins):
         columns = (*columns, *_CORRECTIONS)
     return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)
+
+
+def _file_warnings(result: Ranking, path: str, *, all_columns: bool) -> Iterator[str]:
+    """Yields what a file cannot say: it has neither `unranked` nor `total`."""
+    if unmarked := [each.id for each in result.twins if each.retired and not all_columns]:
+        yield f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
+    yield from unranked.other_kinds_warning(result, path)
+    if result.total > len(result.twins):
+        yield f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."

@@ -4,7 +4,8 @@ Nothing is queued: a webhook is a position in the chain, and reads what follows 
 An event that cannot be delivered is set aside, which stores only where it is in the chain.
 
 Read in this order: `settings` (the operator's file), `spans` (positions, and what is left to send),
-`events` (what follows a position), `transfers` (what a seller still learns),
+`events` (what follows a position), `transfers` and `hand_overs` (what a seller and a giver
+still learn),
 `lost_rights` (what an identity can no longer read),
 `cursors` (the stored position, and what is set aside), `orders` (the operator's commands),
 `alarm_states` and `plain_alarms` (alarms as people see them), `book` (each change of a cursor),

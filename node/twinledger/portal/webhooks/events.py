@@ -1,8 +1,9 @@
 """Reads the events after a position, with the queries and the rights of REST.
 
 A transaction makes one event of all its updates, or several if they are large, and then one for
-each alarm, transfer, segment, approval and proposal in its receipt. An event's id depends only on
-its position in the chain and on the webhook's name, so it outlasts a rebuild or a change of mirror.
+each alarm, transfer, hand-over, segment, approval and proposal in its receipt. An event's id
+depends only on its position in the chain and on the webhook's name, so it outlasts a rebuild or a
+change of mirror.
 An event that has lost a part, and a piece of one that the receiver found too large, have other ids
 than the whole: a receiver that skips repeats would otherwise skip what it has never seen.
 """
@@ -31,7 +32,13 @@ from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.webhooks import lost_rights, plain_alarms, private_samples, transfers
+from twinledger.portal.webhooks import (
+    hand_overs,
+    lost_rights,
+    plain_alarms,
+    private_samples,
+    transfers,
+)
 from twinledger.portal.webhooks.lost_rights import Entitled, Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.portal.webhooks.spans import WHOLE_TRANSACTION, Debt, Gap, Position, Span, Split
@@ -232,6 +239,7 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
     events = [
         *_of_updates(hook, updates, span, incomplete),
         *_of_transfers(view, hook, cursor, end),
+        *_of_hand_overs(view, hook, cursor, end),
         *_of_segments(view, hook, cursor, end),
         *decisions,
         *_notices(view, losses, span),
@@ -356,6 +364,17 @@ def _of_transfers(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterat
                 yield _Event(position, "twin.transferred", data, {}, twins=[each.twin_id])
 
 
+def _of_hand_overs(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
+    """They are among the updates. The giver gets them as a seller gets a transfer."""
+    wanted = {*hook.entry.events}
+    for each in hand_overs.between(view, cursor, end) if wanted != {Kind.PROPOSALS} else ():
+        row, is_giver = each.update, each.entry.giver == view.reader.member
+        if hook.is_for([row.twin_id]) and (is_giver or Kind.UPDATES in wanted):
+            position = Position(row.height, row.transaction_index, row.operation_index + 1)
+            data = partial(hand_overs.notice, each)
+            yield _Event(position, each.type, data, {}, twins=[row.twin_id])
+
+
 def _of_segments(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
     if not view.has_private_series or Kind.UPDATES not in hook.entry.events:
         return
@@ -398,7 +417,7 @@ def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterato
 def _approval(hook: Hook, number: int, view: View) -> Any:
     with suppress_codes(Code.APPROVAL_NOT_FOUND):  # it is hidden from the webhook's identity
         approval = view.once((_approval, number), lambda: approvals.get(view, number))
-        if hook.is_for(approval.twins):
+        if hook.is_for(lost_rights.with_parts(approval.twins, approval.operations)):
             return approval
     return None
 
@@ -463,7 +482,7 @@ def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
     if not (_has_alarms(hook) if kind is Kind.ALARMS else kind in (None, *hook.entry.events)):
         return False
     if kind is Kind.APPROVALS:
-        return hook.is_for(data.twins)
+        return hook.is_for(lost_rights.with_parts(data.twins, data.operations))
     if event.type == private_samples.TYPE and data["twin"]:
         return hook.is_for([data["twin"]])
     return all(hook.is_for([each]) for each in event.twins)

@@ -22,7 +22,7 @@ from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, RowState
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import View
-from twinledger.portal.webhooks import transfers
+from twinledger.portal.webhooks import hand_overs, transfers
 from twinledger.portal.webhooks.settings import Hook
 from twinledger.twins.approvals import find_approval
 from twinledger.twins.fleets import FLEETS, fleet_key
@@ -31,6 +31,7 @@ from twinledger.twins.policy import POLICIES, policy_key
 from twinledger.twins.reading import find_twin
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
+from twinledger.v1.operation_pb2 import Operation
 
 UPDATES_EXAMINED = 1_000
 """A batch ends with the transaction that takes it to so many updates, readable or not."""
@@ -42,8 +43,8 @@ TRANSACTION_S_MAX = 4.0
 _UPDATES: Final = schema.updates.c
 _TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
 _CHANGES_OF_RIGHTS: Final = [
-    each.value
-    for each in (EventKind.POLICY_CHANGED, EventKind.TWIN_TRANSFERRED, EventKind.TWIN_MIGRATED)
+    *(EventKind.POLICY_CHANGED.value, EventKind.TWIN_MIGRATED.value),
+    *(EventKind.TWIN_TRANSFERRED.value, EventKind.TWIN_HANDED_OVER.value),
 ]
 
 
@@ -52,7 +53,7 @@ class Loss(StrEnum):
 
     UNREADABLE = "no longer readable"
     TRANSFERRED = "its twin was transferred"
-    """The event `twin.transferred` tells the receiver that events may be missing."""
+    """The event `twin.transferred` or `twin.handed_over` says that events may be missing."""
     UNCERTAIN = "perhaps no longer readable"
     """The rights at its block are unknown. The receiver is not told, or it could learn of an event
     that was always hidden."""
@@ -130,7 +131,9 @@ def of_approval(
 ) -> Loss | None:
     """Returns whether an approval's event in a block is lost."""
     record = None if view.visibility.whole else find_approval(view.state, number)
-    if record is None or view.visibility.reads_approval(record) or not hook.is_for(record.twins):
+    if record is None or view.visibility.reads_approval(record):
+        return None
+    if not hook.is_for(with_parts(record.twins, record.messages())):
         return None
     for each in sorted({height, entitled.height or height}):
         state = _state_after(view, each)
@@ -142,8 +145,16 @@ def of_approval(
     return Loss.UNCERTAIN if entitled.has_other_heights else None
 
 
+def with_parts(twin_ids: Sequence[str], operations: Iterable[Operation]) -> list[str]:
+    """Returns an approval's twins, and the parts that are handed over with them."""
+    return [*twin_ids, *(it.hand_over.twin_id for it in operations if it.hand_over.container)]
+
+
 def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
-    is_announced = any(transfers.is_announced(view, each, height) for each in twin_ids)
+    is_announced = any(
+        transfers.is_announced(view, each, height) or hand_overs.is_announced(view, each, height)
+        for each in twin_ids
+    )
     return Loss.TRANSFERRED if is_announced else Loss.UNREADABLE
 
 
@@ -164,7 +175,7 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
     is_fleet = version.key.between(FLEETS, FLEETS + AFTER_ALL_KEYS)
     is_own = version.key == identity_key(view.reader.identity)
     times_us = chain.block(view, height).time_us, view.visibility.time_us
-    fleet_rule = schema.fleet_rules.c
+    fleet_rule, entry = schema.fleet_rules.c, schema.custody_entries.c
     if (
         not any(height in each and view.newest_height in each for each in _covered(view))
         or view.row(written.where(or_(is_fleet, is_own)).limit(1))
@@ -177,6 +188,7 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
         select(change.twin_id)
         .where(change.twin_id.in_(twin_ids), change.key.in_(["owner", "model"]))
         .where(change.height >= height, change.version > 1),
+        select(entry.twin_id).where(entry.twin_id.in_(twin_ids), entry.height >= height),
         *(
             select(it.twin_id).where(it.twin_id.in_(twin_ids), it.expires_at_us.between(*times_us))
             for it in (schema.rules.c, schema.sign_offs.c)

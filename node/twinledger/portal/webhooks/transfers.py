@@ -1,6 +1,6 @@
 """Tells a former owner of a transfer, which may hide the twin and all of its unsent events.
 
-This is the one event that the rights of the moment do not decide. An identity gets it if its member
+This is an event that the rights of the moment do not decide. An identity gets it if its member
 owned the twin, and the twin's rules let it read a part just before. Rules that the new owner adds
 or drops count for nothing, or it could hide the transfer, or show a twin that was hidden.
 """
@@ -14,6 +14,7 @@ from sqlalchemy import Row, Select, select, tuple_
 
 from twinledger.client import Cursor
 from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
@@ -32,6 +33,22 @@ _CHANGES_MAX: Final = 100
 """The changes of a twin's policy that are read back."""
 _UPDATES: Final = schema.updates.c
 _TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
+
+
+def _field(key: str, version: Sql) -> Sql:
+    """Returns a field of an update's twin at a version."""
+    change = schema.changes.c
+    query = select(change.text).where(change.twin_id == _UPDATES.twin_id, change.key == key)
+    query = query.where(change.version <= version).order_by(change.version.desc()).limit(1)
+    return query.correlate(schema.updates).scalar_subquery()
+
+
+UPDATES: Final[Select[Any]] = select(
+    schema.updates,
+    _field("owner", _UPDATES.version).label("new_owner"),
+    _field("model", _UPDATES.version).label("model"),
+)
+"""The updates, each with its twin's owner and model after it."""
 
 
 def away_from_member(view: View, cursor: Cursor, end: Cursor) -> Sequence[Row[Any]]:
@@ -58,11 +75,7 @@ def is_announced(view: View, twin_id: str, height: int) -> bool:
 
 
 def _away(view: View) -> Select[Any]:
-    return select(
-        schema.updates,
-        _field("owner", _UPDATES.version).label("new_owner"),
-        _field("model", _UPDATES.version).label("model"),
-    ).where(
+    return UPDATES.where(
         _UPDATES.kind == EventKind.TWIN_TRANSFERRED.value,
         _field("owner", _UPDATES.version - 1) == view.reader.member,
     )
@@ -82,22 +95,28 @@ def notice(transfer: Row[Any], view: View) -> dict[str, object] | None:
     }
 
 
-def _field(key: str, version: Sql) -> Sql:
-    """Returns a field of an update's twin at a version."""
-    change = schema.changes.c
-    query = select(change.text).where(change.twin_id == _UPDATES.twin_id, change.key == key)
-    query = query.where(change.version <= version).order_by(change.version.desc()).limit(1)
-    return query.correlate(schema.updates).scalar_subquery()
-
-
 def _was_shown(view: View, transfer: Row[Any]) -> bool:
-    twin = find_twin(view.state, transfer.twin_id)
+    entry = schema.custody_entries.c
+    query = select(entry.receiver).where(
+        entry.twin_id == transfer.twin_id,
+        tuple_(entry.height, entry.transaction_index)
+        < sql_position(transfer.height, transfer.transaction_index),
+    )
+    custodian = view.scalar(query.order_by(entry.number.desc()).limit(1))
+    return was_shown(view, transfer, view.reader.member, custodian)
+
+
+def was_shown(
+    view: View, update: Row[Any], owner: MemberName | None, custodian: MemberName | None
+) -> bool:
+    """Returns whether the reader saw a twin before a row of `UPDATES`, given who had it then."""
+    twin = find_twin(view.state, update.twin_id)
     if twin is None:
         return False
-    owned = replace(twin, owner=view.reader.member, model=transfer.model or twin.model)
-    fleet, time_us = fleet_of_twin(view.state, owned), transfer.block_time_us
-    policy = _policy_before(view, transfer).with_fleet(fleet, time_us)
-    return Access(owned.owner, policy, time_us).shows(view.reader)
+    then = replace(twin, owner=owner or twin.owner, model=update.model or twin.model)
+    fleet, time_us = fleet_of_twin(view.state, then), update.block_time_us
+    policy = _policy_before(view, update).with_fleet(fleet, time_us)
+    return Access(then.owner, policy, time_us, custodian).shows(view.reader)
 
 
 def _policy_before(view: View, transfer: Row[Any]) -> Policy:

@@ -88,6 +88,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "get_value": [f"{twin}/values/flow?proof=true"],
         "get_content": [f"{twin}/contents/reported/price"],
         "list_holders": [f"{twin}/holders/reported/price"],
+        "list_legs": [f"{twin}/custody"],
         "list_updates": [f"{twin}/history"],
         "get_update": [f"{twin}/history/1"],
         "list_quantities": ["/quantities"],

@@ -101,3 +101,17 @@ def test_both_routes_take_the_kind_of_counter(rig: Rig, kind: str, increase: int
     assert sum(each["increase"] for each in chart["buckets"]) == increase
     ranking = rig.get(f"/ranking/batch?by=increase&id={twin}&counter_kind={kind}")
     assert ranking["twins"][0]["increase"] == increase
+
+
+def test_a_period_can_be_cut_and_grouped_by_who_had_the_twins(rig: Rig):
+    ranking = f"/ranking/kwh?{SPRING}&model=ZMeter"
+    (member,) = rig.get(ranking, group_by="custodian")["members"]
+    assert (member["member"], member["sum"], member["max_twin"]) == ("utility", 48, "z-meter")
+    assert rig.request(f"{ranking}&twin:group_by=owner&format=csv").text.startswith('"member"')
+    assert rig.get(ranking, held_by="nobody")["twins"] == []
+    assert rig.get(f"{TOTALS}?{SPRING}", owned_by="utility")["totals"]["sum"] == 48
+    assert rig.refusal(ranking, group_by="model") == (400, "BAD_REQUEST")
+    assert rig.refusal(f"{TOTALS}?{SPRING}", held_by="utility", proof="true")[0] == 400
+    (leg,) = rig.get("/twins/z-meter/custody")["items"]
+    assert (leg["member"], leg["from_us"], leg["to_us"]) == ("utility", None, None)
+    assert rig.get("/twins", model="ZMeter", custodian="utility")["items"][0]["custodian"]

@@ -147,9 +147,9 @@ def test_the_receivers_operators_find_a_hand_over_with_parts_that_they_cannot_re
     part = handing("vial", "utility", "maker", container="box", relationship="contains")
     box.run(op.ask_approval([handing("box", "utility", "maker"), part], ["member:maker"], "go"))
     for options in ({}, {"waiting": True}, {"twin_id": "box"}, {"twin_id": "vial"}):
-        assert len(box.query(approvals.page, by="maker/driver", **options).items) == 1
-    assert not box.query(approvals.page, by="maker/meter").items
+        assert len(box.query(approvals.page, reader="maker/driver", **options).items) == 1
+    assert not box.query(approvals.page, reader="maker/meter").items
     with refused(Code.TWIN_NOT_FOUND):
-        box.query(custody.of_twin, "box", by="maker/driver")
+        box.query(custody.of_twin, "box", reader="maker/driver")
     box.hand(0)
-    assert ids(box, "", by="maker/driver") == ["box"]
+    assert ids(box, "", reader="maker/driver") == ["box"]

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.mirror.carried import handing, reporting
 from tests.support.mirror.receiving import status
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
@@ -131,6 +132,30 @@ def test_a_seller_learns_of_the_sale_and_that_events_may_be_missing(either):
     }
     either.stop(seller)
     assert [each["reason"] for each in either.command("list")] == ["its twin was transferred"]
+
+
+def test_a_carrier_learns_of_the_hand_over_that_ends_its_right_to_read(scene):
+    scene.mirrored.upgrade(3)
+    scene.run(op.create_twin("box"), op.create_twin("hidden"), by=[MAKER])
+    blind = op.rule("custodian:operator", [Permission.READ], effect=Effect.REVOKE)
+    scene.run(op.put_rule("hidden", blind), by=[MAKER])
+    carrier, both = erp(scene), [MAKER, UTILITY]
+    scene.run(*(handing(it, "maker", "utility") for it in ("box", "hidden")), by=both)
+    scene.run(reporting("box", "utility"), by=[MAKER])
+    scene.deliver(carrier)
+    assert scene.receiver.types == [
+        *("twins.updated", "twin.handed_over", "twins.updated", "twin.custody_reported")
+    ]
+    scene.receiver.posted.clear()
+    scene.run(op.update_twin("box", set={"heat": 9}), by=[MAKER])
+    scene.run(*(handing(it, "utility", "maker", note="dry") for it in ("box", "hidden")), by=both)
+    scene.deliver(carrier)
+    (event,) = (each.event for each in scene.receiver.posted)
+    assert event["type"] == "twin.handed_over"
+    wanted = {"twin": "box", "receiver": "maker", "note": "dry", "events_may_be_missing": True}
+    assert wanted.items() <= event["data"].items()
+    scene.stop(carrier)
+    assert [each["reason"] for each in scene.command("list")] == ["its twin was transferred"]
 
 
 def test_a_buyer_can_neither_hide_a_sale_nor_show_one_that_was_hidden(either):

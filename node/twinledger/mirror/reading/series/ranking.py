@@ -12,11 +12,12 @@ from enum import StrEnum
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Double, Select, case, cast, func, literal, select, union_all
+from sqlalchemy import Double, Select, case, cast, func, literal, or_, select, union_all
 
 from twinledger.inputs.units import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
     Bucket,
@@ -45,7 +46,7 @@ from twinledger.mirror.reading.sql.old_samples import (
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.rankings import Entrants
-from twinledger.mirror.reading.sql.selecting import Selection
+from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
 from twinledger.proofs.series.gaps import merged
@@ -69,7 +70,9 @@ class Statistic(StrEnum):
     INCREASE = "increase"
 
 
-class _Entry(NamedTuple):
+class Entry(NamedTuple):
+    """A twin's figures, in `unit`."""
+
     twin_id: str
     key: str
     figures: Bucket
@@ -84,7 +87,7 @@ class _Order(NamedTuple):
         closing: The twins that have a figure only through a reading at the period's end.
     """
 
-    entries: Sequence[_Entry]
+    entries: Sequence[Entry]
     total: int
     warnings: tuple[str, ...] = ()
     closing: frozenset[str] = frozenset()
@@ -113,12 +116,12 @@ def rank(
         LedgerError: BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many twins or samples.
     """
     check_limit(limit, RANKED_MAX)
-    period, holders = Period.of(from_us, to_us), dict(_holders(view, path, where))
-    in_use, private = _units_in_use(view, holders), Entrants.of(view, holders)
+    period, holders = Period.of(from_us, to_us), dict(holders_of(view, path, where))
+    in_use, private = units_in_use(view, holders), Entrants.of(view, holders)
     is_comparable = not unit and (by is Statistic.COUNT or len(in_use - {""}) <= 1)
     as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
     for boolean in (False, True):
-        figures = _Figures(view, holders, period, boolean, counter_kind, private)
+        figures = Figures(view, holders, period, boolean, counter_kind, private)
         if as_they_are:
             order = figures.first(by, limit, ascending=ascending, unit=min(in_use, default=""))
         else:
@@ -128,6 +131,7 @@ def rank(
         if order.total:
             break
     warnings = (*of_filter(view, where, path, is_empty=not order.total), *order.warnings)
+    warnings += present_warnings(view, where, period)
     if not order.total and latest_us(view, path, where, from_us, to_us) is not None:
         warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
     if order.total and (twin_id := figures.twin_with_others()):
@@ -146,15 +150,43 @@ def rank(
     return _answer(figures, order._replace(warnings=warnings), unit, unranked)
 
 
+def present_warnings(view: View, where: Filter, period: Period) -> tuple[str, ...]:
+    """Returns a warning for each filter by who has a twin, if twins changed hands since a period.
+
+    Only visible twins that meet the rest of the filter count.
+    """
+    where, notes = resolved(view, where), list[str]()
+    if where.owner is None and where.custodian is None:
+        return ()
+    change, entry = schema.changes.c, schema.custody_entries.c
+    sold = select(change.twin_id).where(change.key == "owner", change.version > 1)
+    sold = sold.where(change.height <= view.height, change.block_time_us > period.from_us)
+    moved = select(entry.twin_id).where(entry.height <= view.height)
+    moved = moved.where(entry.since_us > period.from_us)
+    ids = Selection.of(view, replace(where, owner=None, custodian=None)).ids()
+    (twin_id,) = ids.selected_columns
+    was_sold = sold.where(change.twin_id == twin_id).exists()
+    was_moved = or_(was_sold, moved.where(entry.twin_id == twin_id).exists())
+    for name, other, condition in (("owner", "owned", was_sold), ("custodian", "held", was_moved)):
+        if (member := printable(getattr(where, name) or "", 64)) and view.row(
+            ids.where(condition).limit(1)
+        ):
+            notes.append(
+                f"The filter means today's {name}, and twins have changed hands since the period"
+                f" began. Ask for the time while {other} by {member} instead ({other}_by={member})."
+            )
+    return tuple(notes)
+
+
 def _answer(
-    figures: "_Figures", order: _Order, unit: str, unranked: tuple[Unranked, ...]
+    figures: "Figures", order: _Order, unit: str, unranked: tuple[Unranked, ...]
 ) -> Ranking:
     view, period, private = figures.view, figures.period, figures.private
     private.among(each.twin_id for each in order.entries).load_details(period)
     lacking = gaps.of_fleet(view, private.series.values(), period)
     warnings = order.warnings + gaps.fleet_warnings(lacking)
     warnings += gaps.extra_warnings(view) if private.series and not lacking else ()
-    ranked = tuple(_ranked(view, period, each) for each in order.entries)
+    ranked = tuple(ranked_twin(view, period, each) for each in order.entries)
     named = {each.unit for each in ranked} - {""} or {unit}
     common = "" if len(named) > 1 else min(named)
     return Ranking(ranked, order.total, view.height, common, warnings, unranked, merged(lacking))
@@ -165,7 +197,7 @@ def latest_us(
 ) -> int | None:
     """Returns the last time in a period at which one of a filter's twins has a value, or None."""
     times = []
-    for key, ids in _holders(view, path, where):
+    for key, ids in holders_of(view, path, where):
         need = Need(ids, Period.of(from_us, to_us), Take.LAST)
         rows, (twin_id,) = Rows.logged(view, key, need), ids.selected_columns
         time_us = rows.table.c.time_us
@@ -182,7 +214,7 @@ def is_a_value(view: View, name: str, where: Filter) -> bool:
     return bool(Selection.of(view, where).having(Predicate(name)).count(1))
 
 
-def _holders(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select[Any]]]:
+def holders_of(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select[Any]]]:
     """Yields each key that a path may mean, with a query for the twins of which it means that."""
     keys = keys_of(path)
     for index, key in enumerate(keys):
@@ -194,7 +226,7 @@ def _holders(view: View, path: str, where: Filter) -> Iterator[tuple[str, Select
         yield key, select(ids.cte().prefix_with("MATERIALIZED"))
 
 
-def _units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
+def units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
     """Returns the units of all models that the twins have had; "" stands for none."""
     change, models = schema.changes.c, models_of(view)
     query = select(change.text).where(change.key == "model", change.height <= view.height)
@@ -205,7 +237,7 @@ def _units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
     }
 
 
-class _Figures(NamedTuple):
+class Figures(NamedTuple):
     """The figures of some twins in a period."""
 
     view: View
@@ -226,7 +258,7 @@ class _Figures(NamedTuple):
         for each in both.entries:
             private[each.twin_id] = buckets.joined(each.figures, private[each.twin_id])
         series, sign = self.private.series, 1 if ascending else -1
-        entries = [_Entry(name, series[name].key, it, unit) for name, it in private.items()]
+        entries = [Entry(name, series[name].key, it, unit) for name, it in private.items()]
         entries += [each for each in public.entries if each.twin_id not in private]
         first = heapq.nsmallest(
             limit, entries, key=lambda it: (sign * getattr(it.figures, by), it.twin_id)
@@ -250,7 +282,7 @@ class _Figures(NamedTuple):
             .limit(limit)
         )
         entries = [
-            _Entry(name, at, Bucket(*self.period, int(n), low, high, whole, whole / int(n)), unit)
+            Entry(name, at, Bucket(*self.period, int(n), low, high, whole, whole / int(n)), unit)
             for name, at, n, low, high, whole, _ in rows
         ]
         return _Order(entries, rows[0][-1] if rows else 0)
@@ -265,7 +297,7 @@ class _Figures(NamedTuple):
         is_counter = by is Statistic.INCREASE
         most = COUNTERS_MAX if is_counter else CONVERTED_MAX
         entries, total, *_ = self.first(Statistic.COUNT, most, ascending=True)
-        closing = list[_Entry]()
+        closing = list[Entry]()
         if is_counter and not self.boolean and total <= most:
             closing = self._only_closing({each.twin_id for each in entries}, most + 1)
             entries, total = [*entries, *closing], total + len(closing)
@@ -281,10 +313,10 @@ class _Figures(NamedTuple):
             buckets.check_counter_samples(sum(each.figures.count for each in entries))
             counters = self.private.among(each.twin_id for each in entries).series.values()
             fleet.readings(self.view, counters, self.period, boolean=self.boolean)
-        histories = [*self._histories(entries, is_counter=is_counter)]
+        histories = [*self.histories(entries, is_counter=is_counter)]
         counts = Counter(entry.unit for entry, _, _ in histories)
-        unit, warnings = _common_unit(counts, wanted, may_differ=is_comparable)
-        results = [self._converted(*each, unit or each[0].unit) for each in histories]
+        unit, warnings = common_unit(counts, wanted, may_differ=is_comparable)
+        results = [self.converted(*each, unit or each[0].unit) for each in histories]
         converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
         doubts = {entry.twin_id: each for entry, each in results}
@@ -296,16 +328,16 @@ class _Figures(NamedTuple):
         order = self._among(twin_ids).first(Statistic.COUNT, len(twin_ids), ascending=True)
         return closing.union(each.twin_id for each in order.entries)
 
-    def _among(self, twin_ids: Sequence[str]) -> "_Figures":
+    def _among(self, twin_ids: Sequence[str]) -> "Figures":
         listed = listed_ids(self.view, twin_ids)
         holders = {
             key: ids.where(ids.selected_columns[0].in_(listed)) for key, ids in self.holders.items()
         }
         return self._replace(holders=holders, private=self.private.among(twin_ids))
 
-    def _only_closing(self, others: set[str], limit: int) -> list[_Entry]:
+    def _only_closing(self, others: set[str], limit: int) -> list[Entry]:
         """Returns further counters whose increase ends with a reading at the period's end."""
-        end = self._replace(period=_end_of(self.period))
+        end = self._replace(period=end_of(self.period))
         earlier = Period.of(None, self.period.to_us)
         return [
             each._replace(figures=replace(each.figures, count=0))
@@ -336,9 +368,9 @@ class _Figures(NamedTuple):
                     .group_by(twin_id)
                 )
 
-    def _histories(
-        self, entries: Sequence[_Entry], *, is_counter: bool
-    ) -> Iterator[tuple[_Entry, Sequence[units.Era], buckets.Reach | None]]:
+    def histories(
+        self, entries: Sequence[Entry], *, is_counter: bool
+    ) -> Iterator[tuple[Entry, Sequence[units.Era], buckets.Reach | None]]:
         """Yields each entry with its own unit, the eras of its numbers, and a counter's reach."""
         for key in self.holders:
             numbers = Numbers(self.view, key, self.boolean)
@@ -355,9 +387,9 @@ class _Figures(NamedTuple):
                 )
                 yield entry._replace(unit=units.own_unit(eras, used)), used, known
 
-    def _converted(
-        self, entry: _Entry, used: Sequence[units.Era], reach: buckets.Reach | None, unit: str
-    ) -> tuple[_Entry, buckets.Doubts]:
+    def converted(
+        self, entry: Entry, used: Sequence[units.Era], reach: buckets.Reach | None, unit: str
+    ) -> tuple[Entry, buckets.Doubts]:
         """Returns an entry in a unit, and the doubts about its increase."""
         twin_id, key, figures, own, unconverted = entry
         if {era.unit for era in used} - {"", unit}:
@@ -374,10 +406,10 @@ class _Figures(NamedTuple):
                 numbers, twin_id, reach, inside, period, lambda _: period
             )
         figures = buckets.in_unit(figures, change)
-        return _Entry(twin_id, key, figures, own and unit, unconverted), doubts
+        return Entry(twin_id, key, figures, own and unit, unconverted), doubts
 
 
-def _common_unit(
+def common_unit(
     counts: Counter[str], wanted: str, *, may_differ: bool
 ) -> tuple[str, tuple[str, ...]]:
     """Returns the unit for twins that have these, and warnings. Raises UNIT_MISMATCH."""
@@ -401,17 +433,18 @@ def _common_unit(
     return unit, tuple(warnings)
 
 
-def _end_of(period: Period) -> Period:
+def end_of(period: Period) -> Period:
     """Returns the instant at which a reading closes a counter's period."""
     return Period.of(period.to_us, period.to_us + 1)
 
 
-def _ranked(view: View, period: Period, entry: _Entry) -> RankedTwin:
+def ranked_twin(view: View, period: Period, entry: Entry) -> RankedTwin:
+    """Returns an entry with its twin's fields, and the span and authors of its values."""
     twin_id, key, figures, unit, unconverted = entry
     rights.confirm(view, twin_id, [key])
     corrected = corrections.count_in(view, twin_id, key, period)
     if not figures.count:
-        period = _end_of(period)
+        period = end_of(period)
     fields = (Moment.of(view).field(literal(twin_id), n) for n in ("model", "owner", "retired"))
     ((model, owner, retired),) = view.rows(select(*fields))
     return RankedTwin(

@@ -15,7 +15,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
+from twinledger.mirror.reading.holding import ANYBODY, Holding
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.old_samples import (
     Need,
@@ -69,14 +71,20 @@ def of_series(
     *,
     hourly: bool = False,
     steps: Steps | None = None,
+    holding: Holding = ANYBODY,
 ) -> SeriesTotals:
-    """Returns the totals of a range that is not empty. Raises ACCESS_DENIED or BAD_REQUEST."""
+    """Returns the totals of a range that is not empty. Raises ACCESS_DENIED or BAD_REQUEST.
+
+    With a `holding`, its `periods` are only the times that count.
+    """
     hours = from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US
     covering_keys(twin_id, series, *hours, hourly=hourly)  # checks the names and the range
     if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
         detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     period = Period(from_us, to_us)
+    if holding:
+        return _of_holding(view, twin_id, series, period, holding, hourly, steps)
     lacking = samples.gaps_in(view, twin_id, SERIES_PREFIX + series, period)
     ranges = _ranges(period, steps) if steps else []
     parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
@@ -88,6 +96,40 @@ def of_series(
     if any(time_us % HOUR_US for each in (period, *ranges) for time_us in each):
         texts += arrivals.missing_in(view, period)
     return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts, lacking)
+
+
+def _of_holding(
+    view: View,
+    twin_id: str,
+    series: str,
+    period: Period,
+    holding: Holding,
+    hourly: bool,
+    steps: Steps | None,
+) -> SeriesTotals:
+    key, (shares, texts) = SERIES_PREFIX + series, holding.cut(view, [twin_id], period)
+    log, private = Log.of(view, twin_id, key), bindings.find(view, twin_id, key)
+
+    def parts_in(outer: Period, *, hourly: bool = False) -> Iterator[Totals]:
+        for part in filter(None, (each.period.within(outer) for each in shares)):
+            parts = [*_parts(view, twin_id, series, part, hourly=hourly)]
+            yield from _with_private(log, parts, part) if log else parts
+
+    def whole_of(outer: Period, parts: Sequence[Totals]) -> Totals:
+        whole = combined(parts) if parts else Totals(*outer)
+        return replace(whole, from_us=outer.from_us, to_us=outer.to_us, digest=b"")
+
+    parts = tuple(parts_in(period, hourly=hourly))
+    buckets = [whole_of(it, [*parts_in(it)]) for it in (_ranges(period, steps) if steps else ())]
+    lacking = [gap for it in shares if private for gap in gaps.of_series(view, private, it.period)]
+    if private and shares and not any(each.count for each in parts):  # refuse if all is closed
+        samples.gaps_in(view, twin_id, key, Period(parts[0].from_us, parts[-1].to_us))
+    whole = whole_of(period, parts)
+    texts += gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
+    texts += arrivals.missing_in(view, period)
+    if not shares:
+        texts += (holding.nothing_warning(f"{twin_id} was not"),)
+    return SeriesTotals(twin_id, series, whole, parts, view.height, (*buckets,), texts, (*lacking,))
 
 
 def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator[Totals]:

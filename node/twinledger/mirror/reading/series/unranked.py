@@ -72,6 +72,7 @@ class Absentees(NamedTuple):
         boolean: Whether the ranking is of booleans.
         ranked_among: Returns those of some twins that have a figure although the mirror has no
             number of theirs in the period: from totals, or from a reading at its end.
+        known: Twins that the caller has found, each list with its reason.
     """
 
     view: View
@@ -82,13 +83,14 @@ class Absentees(NamedTuple):
     boolean: bool
     ranked_among: Callable[[Sequence[str]], Collection[str]]
     private: Entrants
+    known: Sequence[tuple[UnrankedReason, list[str]]] = ()
 
     def find(self, ranked: int) -> tuple[Unranked, ...]:
         """Returns the twins without a figure, given the number of those that have one."""
         counts = (select(func.count()).select_from(it.subquery()) for it in self.holders.values())
         groups = [*self._of_holders()] if sum(map(self.view.scalar, counts)) > ranked else []
         by_reason = {reason: set[str]() for reason in UnrankedReason}
-        all_groups = [*groups, *self._of_others()]
+        all_groups = [*groups, *self.known, *self._of_others()]
         for reason, twin_ids in all_groups:
             by_reason[reason].update(twin_ids)
         cut = {reason for reason, twin_ids in all_groups if len(twin_ids) > COUNTED_MAX}
@@ -176,7 +178,8 @@ class Absentees(NamedTuple):
         if not (others := self._lacking(selection)):
             return
         # A filter that says more than the owner has chosen its twins.
-        is_chosen = self.where != Filter(owner=self.where.owner, retired=self.where.retired)
+        broad = ("owner", "retired", "custodian", "as_value", "twin_ids")
+        is_chosen = self.where != Filter(**{name: getattr(self.where, name) for name in broad})
         expected = others
         if not is_chosen:
             expected = self._lacking(replace(selection, models=frozenset(self._kinds(selection))))

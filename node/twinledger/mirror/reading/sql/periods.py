@@ -46,6 +46,11 @@ class Period(NamedTuple):
             INT_MAX if to_us is None else clamped(to_us),
         )
 
+    def within(self, other: "Period") -> "Period | None":
+        """Returns the times that both have, or None."""
+        part = Period(max(self.from_us, other.from_us), min(self.to_us, other.to_us))
+        return part if part.from_us < part.to_us else None
+
     def includes(self, time_us: Sql) -> Sql:
         """Returns the condition that a time lies in it."""
         return and_(time_us >= self.from_us, time_us < self.to_us)

@@ -21,7 +21,8 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter
-from twinledger.mirror.reading.series import plots, ranking, unranked
+from twinledger.mirror.reading.holding import ANYBODY, Holding
+from twinledger.mirror.reading.series import held_ranking, plots, ranking, unranked
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.sql.counters import CounterKind
@@ -31,6 +32,7 @@ from twinledger.portal.explorer import (
     drawings,
     elements,
     frame,
+    holding_field,
     verifying,
     viewer_zone,
     vocabulary,
@@ -99,6 +101,7 @@ class _Query(NamedTuple):
     from_us: int
     to_us: int
     counter_kind: CounterKind | None = None
+    holding: Holding = ANYBODY
 
     @property
     def statistic(self) -> Statistic:
@@ -210,12 +213,13 @@ async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:
     if path and not key:
         lacking = f"These twins have no number {excerpt(words.key(path))}"
         elements.warnings([f"{lacking}, so they are compared by {quantity.name}."])
-    if order not in _ORDERS or (order == _AMOUNT and not quantity.is_rate):
+    holding = holding_field.chosen(visit)
+    if order not in _ORDERS or (order == _AMOUNT and (holding or not quantity.is_rate)):
         order = Statistic.MEAN
     unit = unit if unit in quantity.units else ""
     stated = visit.parameter("counter_kind") if order == Statistic.INCREASE else ""
     kind = next((each for each in CounterKind if each == stated), None)
-    return _Query(quantity, order, unit, *await _period(visit, quantity.key), kind)
+    return _Query(quantity, order, unit, *await _period(visit, quantity.key), kind, holding)
 
 
 async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
@@ -242,7 +246,7 @@ async def show(visit: Visit) -> None:
         twins.switch(visit, "List these twins", "/twins")
     twins.kinds(visit, choices)
     with elements.form("/compare") as form:
-        twins.model_and_owner(visit, choices)
+        twins.model_and_owner(visit, choices, is_past=True)
     if not quantities:
         with elements.card():
             advice = "Choose another kind." if model else ""
@@ -250,7 +254,7 @@ async def show(visit: Visit) -> None:
         return
     query = await _query(visit, quantities)
     with form:
-        _choices(visit, query, quantities)
+        _choices(visit, query, quantities, choices.owners)
 
     async def load() -> _Answer:
         answer = await _rank(visit, query)
@@ -260,12 +264,14 @@ async def show(visit: Visit) -> None:
     await Region("the comparison", load, lambda each: _draw(visit, query, each)).reload()
 
 
-def _choices(visit: Visit, query: _Query, quantities: list[_Choice]) -> None:
+def _choices(visit: Visit, query: _Query, quantities: list[_Choice], members: list[str]) -> None:
     quantity = query.quantity
     elements.choice("Value", "of", {each.key: each.name for each in quantities}, quantity.key)
     periods = {key: each[0] for key, each in _PERIODS.items()} | {_CUSTOM: "From … to …"}
     elements.choice("Period", "period", periods, query.period)
-    orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT or quantity.is_rate}
+    holding_field.add(visit, members)
+    has_amount = quantity.is_rate and not query.holding
+    orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT or has_amount}
     elements.choice("Rank by", "by", orders, query.order)
     if query.order == Statistic.INCREASE:
         elements.choice("Kind of counter", "counter_kind", _COUNTER_KINDS, query.counter_kind or "")
@@ -283,9 +289,10 @@ async def _rank(visit: Visit, query: _Query) -> _Answer:
     if query.from_us >= query.to_us:
         raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
     answer = await visit.ask(
-        ranking.rank,
+        held_ranking.rank,
         query.quantity.key,
         filters.parse(twins.chosen_terms(visit)),
+        query.holding,
         from_us=query.from_us,
         to_us=query.to_us,
         by=query.statistic,
@@ -339,9 +346,16 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
             kept = {each: visit.parameter(each) for each in ("q", "model", "owner")}
             address = elements.address("/twins", kept | {"sort": order})
             elements.link("List all by their present value", address)
+    if answer.members:
+        _members(query, answer)
     with elements.card():
         _table(visit, query, ranked)
-    with elements.note(f"{len(ranked):,} of {plural(answer.total, 'twin')}. "):
+    _footnote(visit, query, answer, ranked)
+
+
+def _footnote(visit: Visit, query: _Query, answer: Ranking, ranked: list[RankedTwin]) -> None:
+    name, noun = query.quantity.name, "row" if answer.members else "twin"
+    with elements.note(f"{len(ranked):,} of {plural(answer.total, noun)}. "):
         for text in unranked.other_kinds_warning(answer, name):
             elements.text(f"{text} ")
         if query.order == _AMOUNT:
@@ -350,6 +364,8 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
                 elements.text(f"The {len(answer.twins)} with the highest mean were compared. ")
         if query.order == Statistic.INCREASE:
             elements.text("An increase counts from the last reading up to the period's start. ")
+        elif query.holding:
+            elements.text("A twin's evidence proves the readings of a member's time. ")
         elif is_series(query.quantity.key) and not query.has_whole_hours:
             elements.text("Figures have proofs only for ")
             elements.link("whole hours of UTC", _in_whole_hours(visit, query))
@@ -376,7 +392,8 @@ def _export(visit: Visit, query: _Query) -> str:
         "format": "csv",
     }
     path = f"/api/v1/ranking/{query.quantity.key}"
-    return elements.address(path, [*twins.chosen_terms(visit), *options.items()])
+    terms = [*twins.chosen_terms(visit), *holding_field.parameters(query.holding)]
+    return elements.address(path, [*terms, *options.items()])
 
 
 def _as_recorded(twin: RankedTwin) -> RankedTwin:
@@ -389,7 +406,7 @@ def _as_recorded(twin: RankedTwin) -> RankedTwin:
 
 def _claim(visit: Visit, query: _Query, twin: RankedTwin) -> claims.Claim | None:
     """Returns the claim of a twin's figure, if that follows from the ledger's totals."""
-    has_totals = is_series(twin.key) and query.has_whole_hours
+    has_totals = is_series(twin.key) and query.has_whole_hours and not query.holding
     own = twin.unconverted
     if not has_totals or query.order == Statistic.INCREASE or (own and own.units[1:]):
         return None
@@ -408,6 +425,7 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
     twin, *others = ranked
     best = query.figure(twin)[0]
     tied = [each.id for each in others if math.isclose(query.figure(each)[0], best)]
+    tied = [each for each in tied if each != twin.id]
     name = query.quantity.name
     lead = {
         _AMOUNT: f"the most {name} in total",
@@ -421,9 +439,10 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
         with elements.line(classes="answer"):
             elements.line(query.text(twin), "figure")
             with elements.line():
-                elements.text(f"Of {plural(total, 'twin')}, ")
+                holding = query.holding
+                elements.text("" if holding.group_by else f"Of {plural(total, 'twin')}, ")
                 elements.twin_link(twin.id, retired=twin.retired)
-                elements.text(f" had {lead}, {query.dates}.")
+                elements.text(f" had {lead}{holding.of_member(twin.member).words}, {query.dates}.")
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = plural(twin.count, "reading") if twin.count else "Only the closing reading"
@@ -441,6 +460,23 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
             verifying.button(visit, reporter, "Verify who reported the last")
 
 
+def _members(query: _Query, answer: Ranking) -> None:
+    """Adds the figures of each custodian or owner, over all twins."""
+    orders = [*dict.fromkeys((query.statistic, Statistic.MEAN, Statistic.MIN, Statistic.MAX))]
+    is_lowest = query.order == Statistic.MIN
+    headings = (str(query.holding.group_by).title(), *(_ORDERS[each] for each in orders), "Twins")
+    last = f"{_ORDERS[Statistic.MIN if is_lowest else Statistic.MAX]} in"
+    with elements.card(), elements.table((*headings, last), range(1, len(headings))) as cell:
+        for each in answer.members:
+            cell().classes("name").write(each.member)
+            for order in orders:
+                text = words.value(getattr(each, order) or 0, answer.unit)
+                cell().classes("value" if order == query.order else "quiet").write(text)
+            cell().classes("quiet").write(f"{each.twins:,}")
+            with cell():
+                elements.twin_link(each.min_twin if is_lowest else each.max_twin)
+
+
 def _table(visit: Visit, query: _Query, ranked: list[RankedTwin]) -> None:
     others = [
         each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != query.order
@@ -452,6 +488,8 @@ def _table(visit: Visit, query: _Query, ranked: list[RankedTwin]) -> None:
             figure = query.figure(twin)[0]
             with cell(), elements.line():
                 elements.twin_link(twin.id, retired=twin.retired)
+                if twin.member:
+                    elements.text(query.holding.of_member(twin.member).words, "quiet")
                 if twin.corrections:
                     elements.text(" ")
                     elements.badge(plural(twin.corrections, "correction"), "attention")

@@ -6,9 +6,9 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import Spell
-from twinledger.mirror.alarms.exposure import Exposure
+from twinledger.mirror.alarms.exposure_sums import Exposure
 from twinledger.mirror.reading.answers import Page
-from twinledger.portal.explorer import elements, frame, viewer_zone, words
+from twinledger.portal.explorer import elements, frame, holding_field, viewer_zone, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
@@ -27,6 +27,7 @@ async def show(visit: Visit) -> None:
     rule, twin_id = "{member}/{rule}".format_map(visit.request.path_params), visit.twin() or None
     from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
     after, period = visit.parameter("after") or None, {"from_us": from_us, "to_us": to_us}
+    holding = holding_field.chosen(visit)
     frame.heading(
         f"Time out of range of {twin_id}" if twin_id else "Time out of range",
         f"When the condition of {rule} held, by the corrected readings.",
@@ -37,17 +38,23 @@ async def show(visit: Visit) -> None:
         sums = exposure.time_out_of_range
         if twin_id is None:
             return await visit.ask(
-                sums, rule, twin_id=None, limit=_PAGE, after=after, **period
+                sums, rule, twin_id=None, limit=_PAGE, after=after, holding=holding, **period
             ), None
         return (
-            await visit.ask(sums, rule, twin_id=twin_id, limit=1, after=None, **period),
+            await visit.ask(
+                sums, rule, twin_id=twin_id, limit=1, after=None, holding=holding, **period
+            ),
             await visit.ask(exposure.episodes, rule, twin_id, limit=_PAGE, after=after, **period),
         )
 
     is_chosen = from_us is not None or to_us is not None
     path = visit.request.scope["path"]
+    members = await visit.ask(holding_field.members_of)
+    with elements.form(path):
+        _keep(visit, "twin", "from", "to", "tz")
+        holding_field.add(visit, members)
     with elements.details("Choose a period", open=is_chosen or None), elements.form(path):
-        Tag("input", type="hidden", name="twin", value=visit.parameter("twin"))
+        _keep(visit, "twin", "during")
         end_us = words.now_us() if to_us is None else to_us
         PeriodFields("Show").fill(end_us - 7 * DAY_US if from_us is None else from_us, end_us)
     region = Region("the episodes", load, lambda it: _draw(visit, *it))
@@ -57,14 +64,33 @@ async def show(visit: Visit) -> None:
         visit.follow(region.keep_up)
 
 
+def _keep(visit: Visit, *names: str) -> None:
+    for name in filter(visit.parameter, names):
+        Tag("input", type="hidden", name=name, value=visit.parameter(name))
+
+
 def _draw(visit: Visit, total: Exposure, spells: Page[Spell] | None) -> None:
     elements.line(total.summary, "name")
     elements.warnings(total.warnings)
+    if total.members:
+        _members(total)
     if spells is None:
         _twins(visit, total)
     elif spells.items:
         _spells(spells)
+        if total.holding:
+            elements.note("These are all episodes of the period, whoever had the twin.")
     sentences.more(visit, (spells or total).next, "More", "First page")
+
+
+def _members(total: Exposure) -> None:
+    headings = ("Member", "Minutes", "Twins affected", "Remarks")
+    with elements.card(), elements.table(headings, numeric=(1, 2)) as cell:
+        for it in total.members:
+            cell().classes("name").write(it.member)
+            cell().classes("value").write(alarm_sentences.minutes(it.held_us))
+            cell().write(f"{it.affected:,} of {it.twins:,}")
+            cell().classes("wraps").write(it.remarks)
 
 
 def _twins(visit: Visit, total: Exposure) -> None:
@@ -73,8 +99,10 @@ def _twins(visit: Visit, total: Exposure) -> None:
     headings = ("Twin", "Minutes", "Episodes", "Remarks")
     with elements.card(), elements.table(headings, numeric=(1, 2)) as cell:
         for it in total.items:
-            with cell():
+            with cell(), elements.line():
                 elements.link(it.twin_id, visit.address(twin=it.twin_id, after=None), "name")
+                if it.member:
+                    elements.text(f" with {it.member}", "quiet")
             for text in (alarm_sentences.minutes(it.held_us), f"{it.episodes:,}", it.remarks):
                 with cell():
                     elements.text(text)

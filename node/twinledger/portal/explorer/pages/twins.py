@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.escapes import escape_path, twin_name
-from twinledger.mirror.reading import consortium, facets, path_values, twins
+from twinledger.mirror.reading import facets, path_values, twins
 from twinledger.mirror.reading.answers import (
     ListedTwin,
     ModelInUse,
@@ -19,7 +19,15 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.explorer import claims, elements, frame, verifying, vocabulary, words
+from twinledger.portal.explorer import (
+    claims,
+    elements,
+    frame,
+    holding_field,
+    verifying,
+    vocabulary,
+    words,
+)
 from twinledger.portal.explorer.editing import creating, importing
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
@@ -42,6 +50,7 @@ class Facets(NamedTuple):
     models: tuple[ModelInUse, ...]
     owners: list[str]
     quantities: list[Quantity]
+    has_custody: bool
 
 
 def load_facets(view: View, model: str) -> Facets:
@@ -52,7 +61,7 @@ def load_facets(view: View, model: str) -> Facets:
     ordered = sorted(
         quantities[:_OPTIONS_MAX], key=lambda each: (not is_series(each.key), each.key)
     )
-    owners: list[str] = [member.name for member in consortium.current(view).members]
+    owners = holding_field.members_of(view)
     used = facets.models_in_use(view)
     counts, listed = {each.model: each.twins for each in used}, used[:_OPTIONS_MAX]
     if model in model_scope.parents(view) and model not in counts:  # only its subtypes have twins
@@ -61,12 +70,14 @@ def load_facets(view: View, model: str) -> Facets:
         replace(each, twins=sum(counts.get(m, 0) for m in model_scope.family_of(view, each.model)))
         for each in listed
     )
-    return Facets(with_subtypes, owners, ordered)
+    return Facets(with_subtypes, owners, ordered, holding_field.has_custody(view))
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
     """Returns the filter of the page's address, as pairs for `filters.parse` and for REST."""
     pairs = [(name, visit.parameter(name)) for name in ("model", "owner") if visit.parameter(name)]
+    if custodian := visit.parameter("custodian"):
+        pairs.append((filters.CUSTODIAN, custodian))
     return filters.with_subtypes(pairs + filters.search_terms(visit.parameter("q")))
 
 
@@ -99,15 +110,19 @@ def kinds(visit: Visit, choices: Facets) -> None:
             link.set(aria_current=True if model == chosen else None)
 
 
-def model_and_owner(visit: Visit, choices: Facets) -> None:
-    """Adds the choice of an owner to a form, and of a model if `kinds` does not show them all."""
+def model_and_owner(visit: Visit, choices: Facets, *, is_past: bool = False) -> None:
+    """Adds the choices of who has twins to a form, and of a model if `kinds` lacks some."""
     model, models, owner = visit.parameter("model"), model_names(choices), visit.parameter("owner")
     if len(models) > _CHIPS_MAX:
         elements.choice("Kind", "model", {"": "All", **models, **_kept(model, models)}, model)
     elif model:
         Tag("input", type="hidden", name="model", value=model)
     owners = {name: name for name in choices.owners}
-    elements.choice("Owner", "owner", {"": "All", **owners, **_kept(owner, owners)}, owner)
+    today, custodian = " today" * is_past, visit.parameter("custodian")
+    elements.choice(f"Owner{today}", "owner", {"": "All", **owners, **_kept(owner, owners)}, owner)
+    if custodian or (choices.has_custody and not is_past):
+        options = {"": "Anybody", **owners, **_kept(custodian, owners)}
+        elements.choice(f"Held{today} by", "custodian", options, custodian)
 
 
 def _kept(chosen: str, options: Iterable[str]) -> dict[str, str]:
@@ -117,7 +132,7 @@ def _kept(chosen: str, options: Iterable[str]) -> dict[str, str]:
 
 def switch(visit: Visit, title: str, path: str) -> None:
     """Adds the link between the list and the comparison, which keeps the filter."""
-    kept = {name: visit.parameter(name) for name in ("q", "model", "owner")}
+    kept = {name: visit.parameter(name) for name in ("q", "model", "owner", "custodian")}
     elements.link(title, elements.address(path, kept), "button")
 
 
@@ -204,6 +219,8 @@ def _draw(visit: Visit, listing: _Listing) -> None:
             columns = [*map(escape_path, listing.columns)]
             if any(twin_name(each.id) != each.id for each in listing.page.items):
                 columns.append("id:name")
+            if any(each.custodian != each.owner for each in listing.page.items):
+                columns.append(filters.CUSTODIAN)
             export += [("columns", ",".join(columns))] if columns else []
             elements.link("Download as CSV", elements.address("/api/v1/twins", export), download="")
         sentences.more(visit, listing.page.next, "Next page", "First page")
@@ -217,9 +234,18 @@ def _of_many_models(visit: Visit, listing: _Listing) -> None:
                 elements.twin_link(twin.id, retired=twin.retired)
             model = listing.models[twin.model]
             cell().write(model.kind)
-            cell().classes("quiet").write(twin.owner)
+            _owner(cell(), twin)
             values = (twin.values[path] for path in listing.columns if path in twin.values)
             _first_value(visit, twin, model, next(values, None), (cell(), cell(), cell()))
+
+
+def _owner(cell: Tag, twin: ListedTwin) -> None:
+    if twin.custodian == twin.owner:
+        cell.classes("quiet").write(twin.owner)
+        return
+    with cell, elements.line():
+        elements.line(twin.owner, "quiet")
+        elements.line(f"held by {twin.custodian}")
 
 
 def _first_value(
@@ -256,7 +282,7 @@ def _of_one_model(visit: Visit, listing: _Listing) -> None:
                 elements.twin_link(twin.id, retired=twin.retired)
                 if len({model.kind for model in listing.models.values()}) > 1:
                     elements.note(listing.models[twin.model].kind)
-            cell().classes("quiet").write(twin.owner)
+            _owner(cell(), twin)
             for path in listing.columns:
                 with cell():
                     if value := twin.values.get(path):

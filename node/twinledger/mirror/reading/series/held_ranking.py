@@ -1,0 +1,247 @@
+"""Ranks twins by their numbers while a member had them, and members by their twins' numbers.
+
+Each share of a twin's time gets its figures as `ranking` gives them for one period. Then those of
+one twin, and of one member, are added up.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import astuple, replace
+from functools import reduce
+from typing import Final, TypeVar
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.reading.answers import (
+    Bucket,
+    RankedMember,
+    RankedTwin,
+    Ranking,
+    Reporters,
+    Span,
+    Unconverted,
+    UnrankedReason,
+)
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
+from twinledger.mirror.reading.holding import ANYBODY, SHARES_MAX, Holding, Share, check_count
+from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.series import arrivals, corrections, ranking, samples
+from twinledger.mirror.reading.series.ranking import Entry, Figures, Statistic
+from twinledger.mirror.reading.series.unranked import Absentees
+from twinledger.mirror.reading.sql import buckets, windows
+from twinledger.mirror.reading.sql.counters import CounterKind
+from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.private import gaps
+from twinledger.mirror.reading.sql.private.rankings import Entrants
+from twinledger.mirror.reading.sql.selecting import Selection
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.warnings import of_filter
+from twinledger.proofs.series.gaps import Gap, GapKind, merged
+
+Key = TypeVar("Key", bound=Hashable)
+
+_CLOSED: Final = (GapKind.PRIVATE, GapKind.ERASED)
+"""The kinds of gaps for which a twin without a figure counts as private."""
+
+
+def rank(
+    view: View,
+    path: str,
+    where: Filter = EVERY_TWIN,
+    holding: Holding = ANYBODY,
+    *,
+    from_us: int | None = None,
+    to_us: int | None = None,
+    by: Statistic = Statistic.MEAN,
+    ascending: bool = False,
+    limit: int = 20,
+    unit: str = "",
+    counter_kind: CounterKind | None = None,
+) -> Ranking:
+    """Does what `ranking.rank` does, with only those numbers that a holding lets count."""
+    if not holding:
+        return ranking.rank(
+            *(view, path, where), from_us=from_us, to_us=to_us, by=by, ascending=ascending,
+            limit=limit, unit=unit, counter_kind=counter_kind,
+        )  # fmt: skip
+    check_limit(limit, ranking.RANKED_MAX)
+    period = Period.of(from_us, to_us)
+    shares, warnings = holding.cut(view, _candidates(view, where, holding), period)
+    held = replace(where, twin_ids=tuple({each.twin_id: None for each in shares}))
+    holders = dict(ranking.holders_of(view, path, held))
+    figures = Figures(view, holders, period, False, counter_kind, Entrants.of(view, holders))
+    if not (entries := _entries(figures, shares, is_counter=by is Statistic.INCREASE)):
+        booleans = figures._replace(boolean=True)
+        figures = booleans if (entries := _entries(booleans, shares)) else figures
+    entries, unit, notes = _in_one_unit(figures, entries, unit, by is Statistic.INCREASE)
+    warnings += (*of_filter(view, where, path, is_empty=not entries), *notes)
+    warnings += ranking.present_warnings(view, where, period)
+    if not shares and holding.words:
+        warnings += (holding.nothing_warning("No such twin that you may see was"),)
+    if entries and (twin_id := figures.twin_with_others()):
+        warnings += (samples.others_warning(twin_id, path, boolean=figures.boolean),)
+    ranked, lacking = {each.twin_id for each in entries}, _gaps(figures, shares)
+    absentees = Absentees(
+        *(view, path, held, period, holders, figures.boolean, ranked.intersection),
+        *(figures.private, _without_figures(figures, ranked, lacking)),
+    )
+    unranked = absentees.find(len(ranked))
+    warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
+    warnings += (*arrivals.missing_in(view, period), *gaps.fleet_warnings(lacking))
+
+    def order(name: tuple[str, ...], own: Sequence[Share]) -> tuple[float, tuple[str, ...]]:
+        figure = getattr(_total(entries[each].figures for each in own), by) or 0
+        return figure if ascending else -figure, name
+
+    twins = _grouped(entries, lambda it: (it.twin_id, it.member))
+    members = _grouped(entries, lambda it: (it.member,)) if holding.group_by else {}
+    every = _grouped(shares, lambda it: (it.twin_id, it.member))
+    first = sorted(twins, key=lambda it: order(it, twins[it]))[:limit]
+    leading = sorted(members, key=lambda it: order(it, members[it]))
+    return Ranking(
+        tuple(_twin(view, every[each], entries) for each in first),
+        *(len(twins), view.height, unit, warnings, unranked, merged(lacking)),
+        tuple(_member({it: entries[it] for it in members[each]}) for each in leading),
+    )
+
+
+def _candidates(view: View, where: Filter, holding: Holding) -> list[str]:
+    ids = Selection.of(view, where).ids()
+    query = ids.where(*holding.may_include(ids.selected_columns[0])).limit(SHARES_MAX + 1)
+    twin_ids = sorted(each for (each,) in view.rows(query))
+    check_count(len(twin_ids))
+    return twin_ids
+
+
+def _grouped(shares: Iterable[Share], key: Callable[[Share], Key]) -> dict[Key, list[Share]]:
+    groups = defaultdict[Key, list[Share]](list)
+    for each in shares:
+        groups[key(each)].append(each)
+    return groups
+
+
+def _entries(
+    figures: Figures, shares: Sequence[Share], *, is_counter: bool = False
+) -> dict[Share, Entry]:
+    """Returns the shares that have numbers, or a counter's closing one, as they were recorded."""
+    view, result, private = figures.view, dict[Share, Entry](), figures.private.series
+    for key, ids in figures.holders.items():
+        numbers, holders = Numbers(view, key, figures.boolean), {it for (it,) in view.rows(ids)}
+        own = {(it.twin_id, it.period): it for it in shares if it.twin_id in holders}
+        inside = windows.figures(numbers, [*own], private)
+        result |= {own[it]: Entry(it[0], key, bucket) for it, bucket in inside.items()}
+        if is_counter:
+            _check_counters(len(own))
+            ends = {(it[0], ranking.end_of(it[1])): own[it] for it in own if it not in inside}
+            for end, bucket in windows.figures(numbers, [*ends], private).items():
+                if buckets.has_numbers(numbers, end[0], Period.of(None, end[1].from_us)):
+                    result[ends[end]] = Entry(end[0], key, replace(bucket, count=0))
+    return result
+
+
+def _check_counters(count: int) -> None:
+    if count > ranking.COUNTERS_MAX:
+        most = f"{ranking.COUNTERS_MAX:,} legs"
+        detail = f"a ranking by increase takes at most {most}; choose a model or a shorter period"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+
+
+def _in_one_unit(
+    figures: Figures, entries: dict[Share, Entry], wanted: str, is_counter: bool
+) -> tuple[dict[Share, Entry], str, tuple[str, ...]]:
+    """Returns converted entries with their increases, the unit and warnings."""
+    in_use = ranking.units_in_use(figures.view, figures.holders)
+    if len(in_use) <= 1 and wanted in ("", *in_use) and not is_counter:
+        unit = min(in_use, default=wanted)
+        return {share: it._replace(unit=unit) for share, it in entries.items()}, unit, ()
+    if is_counter:
+        _check_counters(len(entries))
+        buckets.check_counter_samples(sum(each.figures.count for each in entries.values()))
+    histories = []
+    for period, shares in _grouped(entries, lambda it: it.period).items():
+        part, by_twin = figures._replace(period=period), {each.twin_id: each for each in shares}
+        of_period = part.histories([entries[each] for each in shares], is_counter=is_counter)
+        histories += [(by_twin[each[0].twin_id], part, each) for each in of_period]
+    units = {(share.twin_id, own[0].unit) for share, _, own in histories}
+    unit, notes = ranking.common_unit(Counter(it for _, it in units), wanted, may_differ=False)
+    result, doubts = dict[Share, Entry](), defaultdict[str, buckets.Doubts](buckets.Doubts)
+    for share, part, own in histories:
+        result[share], new = part.converted(*own, unit)
+        old = doubts[share.twin_id]
+        doubts[share.twin_id] = buckets.Doubts(
+            (*old.events, *new.events),
+            old.overreaches or new.overreaches,
+            old.is_lone or new.is_lone,
+        )
+    return result, unit, (*notes, *samples.counter_warnings(doubts, figures.counter_kind))
+
+
+def _gaps(figures: Figures, shares: Sequence[Share]) -> dict[Gap, set[str]]:
+    """Returns what the reader lacks of private series within the shares."""
+    by_twin, result = _grouped(shares, lambda it: it.twin_id), defaultdict[Gap, set[str]](set)
+    lacking = gaps.of_fleet(figures.view, figures.private.series.values(), figures.period)
+    for gap, twin_ids in lacking.items():
+        for share in (each for twin_id in twin_ids for each in by_twin[twin_id]):
+            if part := share.period.within(Period(gap.from_us, gap.to_us)):
+                result[replace(gap, from_us=part.from_us, to_us=part.to_us)].add(share.twin_id)
+    return result
+
+
+def _without_figures(
+    figures: Figures, ranked: set[str], lacking: Mapping[Gap, set[str]]
+) -> list[tuple[UnrankedReason, list[str]]]:
+    absent = {it for ids in figures.holders.values() for (it,) in figures.view.rows(ids)} - ranked
+    closed = {it for gap, twin_ids in lacking.items() if gap.kind in _CLOSED for it in twin_ids}
+    return [
+        (UnrankedReason.PRIVATE, sorted(absent & closed)),
+        (UnrankedReason.NO_VALUES, sorted(absent - closed)),
+    ]
+
+
+def _total(parts: Iterable[Bucket]) -> Bucket:
+    """Adds up figures. A counter's closing reading adds only its increase."""
+    every = [*parts]
+    whole = reduce(buckets.joined, [each for each in every if each.count] or every[:1])
+    increases = [each.increase for each in every if each.increase is not None]
+    return replace(whole, increase=sum(increases) if increases else None)
+
+
+def _twin(view: View, shares: Sequence[Share], entries: Mapping[Share, Entry]) -> RankedTwin:
+    own = {each: entries[each] for each in shares if each in entries}
+    parts = [ranking.ranked_twin(view, share.period, entry) for share, entry in own.items()]
+    first, whole = parts[0], _total(each.figures for each in own.values())
+    times = [it for span in (it.span for it in parts) if span for it in astuple(span)]
+    authors = sorted({name for each in parts for name in each.reporters.authors})
+    return replace(
+        first,
+        **{name: getattr(whole, name) for name in ("count", "min", "max", "sum", "mean")},
+        increase=whole.increase,
+        span=Span(min(times), max(times)) if times else None,
+        reporters=Reporters(tuple(authors), all(each.reporters.complete for each in parts)),
+        unconverted=_as_recorded(parts, whole.count),
+        corrections=sum(
+            corrections.count_in(view, first.id, first.key, it.period) for it in shares
+        ),
+        member=shares[0].member,
+    )
+
+
+def _as_recorded(parts: Sequence[RankedTwin], count: int) -> Unconverted | None:
+    if len(parts) == 1 or not any(each.unconverted for each in parts):
+        return parts[0].unconverted
+    own = [
+        it.unconverted or Unconverted((it.unit,), it.min, it.max, it.sum, it.mean) for it in parts
+    ]
+    units, total = {name: None for it in own for name in it.units}, sum(it.sum for it in own)
+    extremes = min(it.min for it in own), max(it.max for it in own)
+    return Unconverted(tuple(units), *extremes, total, total / max(count, 1))
+
+
+def _member(entries: Mapping[Share, Entry]) -> RankedMember:
+    whole = _total(each.figures for each in entries.values())
+    return RankedMember(
+        min(entries).member,
+        len({each.twin_id for each in entries}),
+        *(whole.count, whole.min, whole.max, whole.sum, whole.mean, whole.increase),
+        min(it.twin_id for it in entries.values() if it.figures.min == whole.min),
+        min(it.twin_id for it in entries.values() if it.figures.max == whole.max),
+    )
