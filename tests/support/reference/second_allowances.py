@@ -24,6 +24,7 @@ ESSENTIAL: Final = {
 UPKEEP: Final = {
     *("admit_identity", "rotate_key", "put_access_rule", "put_fleet_rule", "approve", "decline"),
     *("seal_day", "answer_seal", "trigger_rule", "disable_rule", "end_rule", "retire_twin"),
+    *("hand_over", "report_custody"),
 }
 
 

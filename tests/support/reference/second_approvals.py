@@ -40,7 +40,8 @@ def twin_named(operation: Any) -> str:
 
 
 def twins_of(operations: Sequence[Any]) -> list[str]:
-    return sorted(set(map(twin_named, operations)) - {""})
+    counting = [each for each in operations if not each.hand_over.container]  # of version 3
+    return sorted(set(map(twin_named, counting)) - {""})
 
 
 def transaction_work(
@@ -184,7 +185,7 @@ class Approvals(Binding):
     def approve(self, m: Any) -> Event:
         approval, seat = self.answerable(m)
         need(seat)
-        seat[1] = self.answer(approves=True)
+        seat[1] = self.answer(approves=True, reason=m.reservation)
         self.put(key_of(m.approval), approval)
         return ["APPROVED", str(m.approval), 0]
 

@@ -462,6 +462,7 @@ def is_of_version_2(m: Any) -> bool:
     nested = ("rule", "sign_off", "definition", "when", "set", "send")
     inner = [*[fields[name] for name in nested if name in fields], *fields.get("actions", ())]
     later = {"unless_late", "reason", "rules", "second", "duration_us", "silent", "each"}
+    later |= {"keeps_custody"}  # of version 3
     lists = [fields.get(name, ()) for name in ("parties", "readers", "add", "remove")]
     subjects = [fields.get("subject", ""), *[subject for each in lists for subject in each]]
     return (

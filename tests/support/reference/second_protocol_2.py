@@ -63,6 +63,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     kind = operation.WhichOneof("kind")
     need(kind and operation.DESCRIPTOR.fields_by_name[kind].number < 110)
     m = getattr(operation, kind)
+    need(not operation.transfer_twin.keeps_custody and not operation.approve.reservation)
     if kind in WORK:
         return first_work(operation, n, limits) + work_of_new_fields(kind, m, limits)
     if kind == "ask_approval":
@@ -231,6 +232,7 @@ class Version2(SecondEdition, Approvals, Corrections):
     def perform(self, operation: Any) -> Event:
         kind, twin = operation.WhichOneof("kind"), get(self.state, f"twin/{twin_named(operation)}")
         is_free = kind in ("create_twin", "trigger_rule", "end_rule")
+        is_free |= kind in ("hand_over", "report_custody")  # of version 3
         is_free |= kind == "raise_event" and self.acts_by_second_edition()
         if twin and not is_free and (kind in OF_RETIRED_TWINS or not twin["retired"]):
             self.pay_for_fleet(twin)

@@ -10,6 +10,7 @@ from tests.support.reference.second_allowances import Allowances, Counting
 from tests.support.reference.second_approvals import asking_work
 from tests.support.reference.second_contracts import Contracts
 from tests.support.reference.second_corrections import CORRECT
+from tests.support.reference.second_custody import OF_CUSTODY, Custody, custody_work, without_custody
 from tests.support.reference.second_implementation import (
     ADMINISTER,
     NAME,
@@ -45,7 +46,7 @@ MIB: Final = 2**20
 OF_DAYS: Final = ("commit_segment", "seal_day", "answer_seal")
 OF_TERMS: Final = (
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),
-    *("transfer_twin", "migrate_twin", "retire_twin"),
+    *("transfer_twin", "migrate_twin", "retire_twin", "hand_over"),
 )
 
 
@@ -65,6 +66,8 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     if kind == "ask_approval":
         need(not any(each.WhichOneof("kind") in OF_DAYS for each in m.operations))
         return 10 * n + asking_work(m, limits, operation_work)
+    if kind in OF_CUSTODY:
+        return 10 * n + custody_work(kind, m)
     if kind in OF_DAYS:
         least, greatest = keys_of(m.root)
         need(matches("[0-9a-f]{32}", m.collection) and len(m.root) == 48)
@@ -72,7 +75,7 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
         need(all(len(getattr(m, name, bytes(32))) == 32 for name in ("file", "digest")))
         return 10 * n + (1_200 + 400 * n if kind == "commit_segment" else 500)
     if kind != "set_private_model" and not kind.endswith("_series"):
-        return second_protocol_2.operation_work(operation, n, limits)
+        return second_protocol_2.operation_work(without_custody(operation), n, limits)
     r, keep = len(getattr(m, "readers", ())), getattr(m, "keep_days", 0)
     if r or keep or kind in ("bind_series", "unshare_series"):
         need_list(m.readers, f"all|{CUSTODIAN}|{PARTY}", 32)
@@ -206,6 +209,8 @@ class Records(OldData, Mending, Allowances):
         self.note_in(private["collections"], private)
         terms = {"model": twin["model"], "retired": twin["retired"], "previous": private["changed"]}
         terms["policy"] = before.get(f"policy/{m.twin_id}", b"")
+        if custody := before.get(f"custody/{m.twin_id}"):
+            terms["custody"] = custody
         self.state.setdefault(key, encode(terms | {"salt": self.salt_of(key, before[own])}))
         for name in private["series"] if is_sold else ():
             for each in (bindings := self.bindings(m.twin_id, name)):
@@ -446,7 +451,7 @@ class Readers(Records):
         return ["PRIVATE_MODELS_CHANGED", member, 0]
 
 
-class Version3(Contracts, Readers):
+class Version3(Custody, Contracts, Readers):
     """Executes a transaction under version 3."""
 
     work_of = staticmethod(operation_work)
@@ -499,6 +504,7 @@ class Version3(Contracts, Readers):
             terms = get(state, f"former-terms/{twin_id}/#{it.sold}")
             twin |= {"owner": it.owner, "model": terms["model"], "retired": terms["retired"]}
             state |= {f"twin/{twin_id}": encode(twin), f"policy/{twin_id}": terms["policy"]}
+            state[f"custody/{twin_id}"] = terms.get("custody", b"")
         with self.looking_at({each: raw for each, raw in state.items() if raw}):
             need(not twin["retired"])
             self.need_right(CORRECT if m.corrects else WRITE, twin_id, twin, f"telemetry/{name}")
