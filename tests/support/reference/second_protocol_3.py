@@ -10,7 +10,12 @@ from tests.support.reference.second_allowances import Allowances, Counting
 from tests.support.reference.second_approvals import asking_work
 from tests.support.reference.second_contracts import Contracts
 from tests.support.reference.second_corrections import CORRECT
-from tests.support.reference.second_custody import OF_CUSTODY, Custody, custody_work, without_custody
+from tests.support.reference.second_custody import (
+    OF_CUSTODY,
+    Custody,
+    custody_work,
+    without_custody,
+)
 from tests.support.reference.second_implementation import (
     ADMINISTER,
     NAME,
