@@ -171,7 +171,9 @@ function contentFields({ commitment, erasure, holders }: ContentLeaf): Map<strin
 function bindingJson(binding: SeriesBinding): Json {
   const { owner, readers, keepDays, fromUs, toUs, named, custodian, handedUs, ...heights } =
     binding;
-  const leg = custodian ? { named: [...(named ?? [])], custodian, handed_us: handedUs ?? 0n } : {};
+  const leg: Record<string, Json> = custodian
+    ? { named: [...(named ?? [])], custodian, handed_us: handedUs ?? 0n }
+    : {};
   const terms = { owner, readers: [...readers], keep_days: keepDays, from_us: fromUs, to_us: toUs };
   return object({ ...terms, ...heights, removed: [...heights.removed], ...leg });
 }
