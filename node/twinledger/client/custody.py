@@ -17,6 +17,7 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.custody import custodians, read_custody
+from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.approvals import EXPIRES_SECONDS, AskedApproval, AskingTerms
 from twinledger.client.records.custody import Custody
 from twinledger.client.records.receipts import TransactionReceipt
@@ -30,7 +31,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.queries.handing_over import CONTAINS
 from twinledger.twins.access import CUSTODY_FILES
-from twinledger.twins.custody import CLOCK_LEAD_US_MAX
+from twinledger.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL
 
 PARTS_MAX: Final = 500
 """The parts that are looked for. An approval holds fewer, unless the limits were raised."""
@@ -177,6 +178,11 @@ async def handing_over(
     `signers` are the identities that sign besides this client's.
     """
     twin_id, receiver = request.twin_id, names.member(request.receiver)
+    state = await writer.session.read(read_consortium, seconds)
+    if state.protocol_in_force < SINCE_PROTOCOL:
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"hand-overs need version {SINCE_PROTOCOL}")
+    if state.consortium.member(receiver) is None:
+        raise LedgerError(Code.MEMBER_NOT_FOUND, receiver)
     custody = await read_custody(writer.reads, twin_id)
     members = {_own_member(writer), *(each.partition("/")[0] for each in signers)}
     _require_giver(custody, members, receiver)
@@ -189,7 +195,7 @@ async def handing_over(
     changes = [first]
     if request.with_parts is not False:
         changes += await _parts(writer, first, request, seconds)
-    await _refuse_pending(writer, {each.hand_over.twin_id for each in changes}, seconds)
+    await _refuse_pending(writer, custody, {each.hand_over.twin_id for each in changes}, seconds)
     return custody, changes
 
 
@@ -243,17 +249,21 @@ async def _parts(
     return changes
 
 
-async def _refuse_pending(writer: Writer, twin_ids: set[str], seconds: float | None) -> None:
+async def _refuse_pending(
+    writer: Writer, custody: Custody, twin_ids: set[str], seconds: float | None
+) -> None:
     """Refuses a second offer. Of two that are made in the same moment, only one can be accepted."""
     reads = ApprovalReads(writer.session, None)
+    # Anybody can ask about any twin, and must not hold it up by that.
+    givers = {custody.custodian, *[custody.owner] * bool(custody.report)}
     async with aclosing(reads.many(0, open_only=True)) as approvals:
         async for approval in approvals:
             offers = (each.hand_over for each in approval.operations)
-            if (offer := next((it for it in offers if it.twin_id in twin_ids), None)) is None:
+            offer = next((it for it in offers if it.twin_id in twin_ids), None)
+            if offer is None or names.member_of(approval.asked.identity) not in givers:
                 continue
             _, preview = await reads.one(approval.number, seconds, with_preview=True)
-            holders = await custodians(writer.reads, [offer.twin_id])
-            if not preview.outdated and holders.get(offer.twin_id) == offer.giver:
+            if not preview.outdated and offer.giver == custody.custodian:
                 detail = f"approval {approval.number} offers {offer.twin_id} to {offer.receiver}"
                 raise LedgerError(Code.HAND_OVER_PENDING, detail)
 

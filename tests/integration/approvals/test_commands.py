@@ -83,7 +83,7 @@ def test_a_twin_is_sold_without_sharing_a_key(seller: Person, buyer: Person):
     page = buyer.user.follow(Step.SHOW_APPROVAL, listed)
     assert "transfer the twin pack-7 to maintenance" in page
     assert ["owner", "changed", '"utility"', '"maintenance"'] in map(str.split, page.splitlines())
-    assert "It was executed." in buyer.user.follow(Step.APPROVE, page)
+    assert "It was executed." in buyer.user.follow(Step.ACCEPT_TWIN, page)
 
     assert seller.twin("pack-7")["owner"] == "maintenance"
     number = int(asked.split()[asked.split().index("Approval") + 1])

@@ -103,7 +103,7 @@ def test_a_buyer_reads_the_rule_that_comes_with_a_twin_and_ends_it_only_with_its
     assert "require reported.n < 9" in page
     assert "would END" not in page
     assert "cannot approve" not in page
-    approved = User().follow(Step.APPROVE, page)
+    approved = User().follow(Step.ACCEPT_TWIN, page)
     assert approved.index("require reported.n < 9") < approved.index("It was executed.")
     assert world.bound("sold-1") == [("utility/cycles@1", True)]
 

@@ -158,7 +158,7 @@ class Approvals:
         *,
         dry_run: bool = False,
         force: bool = False,
-        seen: Count | None = None,
+        seen: int | None = None,
         reservation: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:

@@ -2272,7 +2272,7 @@ class SyncApprovals:
         *,
         dry_run: bool = False,
         force: bool = False,
-        seen: Count | None = None,
+        seen: int | None = None,
         reservation: str = "",
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:

@@ -1,7 +1,7 @@
 """Builders for the operations on custody. They need protocol 3."""
 
 from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Count, Time
+from twinledger.arguments.forms import Time
 from twinledger.arguments.names import TwinName
 from twinledger.client.operations._fields import Operation, optional_us
 from twinledger.v1 import custody_pb2
@@ -18,7 +18,7 @@ def hand_over(
     at: Time | None = None,
     note: str = "",
     photo: str = "",
-    photo_version: Count = 0,
+    photo_version: int = 0,
     container: str = "",
     relationship: str = "",
 ) -> Operation:

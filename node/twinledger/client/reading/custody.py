@@ -41,7 +41,7 @@ async def read_custody(reads: Reads, twin_id: str, limit: int = 0, before: int =
 
 
 async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, str | None]:
-    """Returns the custodian of each twin that is not retired; None for a hidden one."""
+    """Returns the custodian of each twin; None for a hidden one."""
     holders: dict[str, str | None] = {}
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
         group = [*map(TwinId, twin_ids[start : start + _TWINS_AT_ONCE])]
@@ -52,8 +52,10 @@ async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, str | N
             raw_twin, raw = records.get(twin_key(twin_id)), records.get(custody_key(twin_id))
             if not raw_twin:
                 holders |= await custodians(reads, [twin_id]) if group[1:] else {twin_id: None}
-            elif not (twin := TwinRecord.decode(twin_id, raw_twin)).retired:
-                holders[twin_id] = CustodyRecord.decode(raw).custodian if raw else twin.owner
+            elif raw:
+                holders[twin_id] = CustodyRecord.decode(raw).custodian
+            else:
+                holders[twin_id] = TwinRecord.decode(twin_id, raw_twin).owner
     return holders
 
 

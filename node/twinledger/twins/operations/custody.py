@@ -28,7 +28,7 @@ from twinledger.twins.custody import CustodyEntry, CustodyKind, CustodyRecord
 from twinledger.twins.operations.guard import has_keeper, require_keeper
 from twinledger.twins.operations.kind import TwinOperationKind, disclose_whole
 from twinledger.twins.private.legs import hand_over_series
-from twinledger.twins.reading import load_active_twin
+from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import relationship_key
 from twinledger.v1.custody_pb2 import HandOver, ReportCustody
@@ -55,10 +55,10 @@ def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
     """Makes the receiver the custodian.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, NOT_CUSTODIAN, MEMBER_NOT_FOUND,
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, NOT_CUSTODIAN, MEMBER_NOT_FOUND,
             BAD_HAND_OVER_TIME, BAD_HAND_OVER or CONTENT_NOT_FOUND.
     """
-    twin = load_active_twin(state, TwinId(message.twin_id))
+    twin = load_twin(state, TwinId(message.twin_id))
     before = custody.find_custody(state, twin.twin_id)
     giver, receiver = MemberName(message.giver), MemberName(message.receiver)
     is_take_over = before is not None and bool(before.report) and not has_keeper(context, giver)
@@ -183,10 +183,10 @@ def report(state: StateDraft, message: ReportCustody, context: Context) -> Event
     """Records that the custodian has lost a thing or does not answer, as its owner says.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, NOT_CUSTODIAN or
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, NOT_CUSTODIAN or
             BAD_HAND_OVER_TIME.
     """
-    twin = load_active_twin(state, TwinId(message.twin_id))
+    twin = load_twin(state, TwinId(message.twin_id))
     before, member = custody.find_custody(state, twin.twin_id), MemberName(message.custodian)
     observed_at_us = optional(message, "observed_at_us")
     if not context.rebuilding:

@@ -126,10 +126,9 @@ def _parts_left(
     for name in sorted({CONTAINS, *(each.relationship for each in moves if each.relationship)}):
         prefix = relationship_key(move.twin_id, name, TwinId(""))
         for key, _ in state.scan(prefix):
-            part = find_twin(state, TwinId(key.removeprefix(prefix).decode()))
-            stays = part is not None and not part.retired and part.twin_id not in going
-            if part and stays and viewer.relates(move.twin_id, name, part.twin_id):
-                yield part.twin_id
+            part = key.removeprefix(prefix).decode()
+            if part not in going and viewer.relates(move.twin_id, name, part):
+                yield part
 
 
 def _has_mirror_rule(state: ChainReader, twin: TwinRecord) -> bool:
