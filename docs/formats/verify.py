@@ -12,6 +12,7 @@ Take CHAIN_ID from the members, never from the bundle: anybody can make up a cha
 It is written from the README.md beside it and shares no code with twinledger. It prints PROVEN and
 the subject of the claim, or the name of the error, and exits 0 or 1. `twinledger verify` prints
 everything that is proven. A private series (segments.md) with gaps is PROVEN IN PART, and exits 3.
+Evidence for an alarm (excursions.md) is NOT CHECKED, and exits 2.
 """
 
 import base64
@@ -1031,15 +1032,20 @@ def check_case(claim, head):
 
 @reading("PROOF_STATE")
 def totals_of_case(claim):
-    """Describes the totals of each series in a case. Its other values must be models."""
-    by_series, models = {}, []
+    """Describes the totals of each series in a case. Its other values are models and hand-overs."""
+    by_series, models, entries = {}, [], []
     for each in claim["states"][-1]["values"]:
         if each["key"].startswith(b"model/"):
             models.append(each["value"])
+        elif each["key"].startswith(b"custody-entry/"):
+            own = re.escape(f"custody-entry/{claim['id']}/#") + "([1-9][0-9]{0,14})"
+            entries.append(int(re.fullmatch(own, each["key"].decode())[1]))
+            need(each["value"], "PROOF_STATE")
         else:
             key = each["key"].decode()
             match = re.fullmatch(TOTALS_KEY, key) or re.fullmatch(CORRECTION_KEY, key)
             by_series.setdefault(match["series"], []).append(each)
+    need(not entries or max(entries) - min(entries) + 1 == len(entries) <= 1000, "PROOF_STATE")
     totals = [totals_of({"values": values}) for values in by_series.values()]
     need(len(models) <= 100 and all(models) and all(totals), "PROOF_STATE")
     return [phrase for each in totals for phrase in each]
@@ -1737,6 +1743,14 @@ def check_file(raw, path):
     need((size, hashes) == (header["size"], header["chunks"]), "FILE_DIFFERS")
 
 
+def is_of_an_alarm(raw):
+    """Its answer is computed, so checking only its hashes would vouch for too much."""
+    try:
+        return read_value(raw.partition(b"\n")[2])[0]["claim"]["kind"] == "excursion"
+    except (Refused, LookupError, TypeError, ValueError):
+        return False
+
+
 def main(arguments):
     has_gaps = False
     try:
@@ -1749,6 +1763,9 @@ def main(arguments):
             anchor = None, trusted_head(read_file(arguments[2]))
         else:
             anchor = bytes.fromhex(arguments[1]), None
+        if is_of_an_alarm(raw):
+            print("NOT CHECKED: this is evidence for an alarm. Use twinledger verify or its page.")
+            return 2
         if raw.startswith(TRACE_LINE):
             first, *others = verify_trace(raw, *anchor)
             need(not rest, "NO_FILE_PROVEN")

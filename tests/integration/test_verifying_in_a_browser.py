@@ -4,6 +4,7 @@ import json
 import re
 from base64 import b64decode
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from functools import cache
 from hashlib import sha256
@@ -20,6 +21,7 @@ from tests.support.ledger.wire import batch, create, increment, record, relate, 
 from tests.support.lengths import by_length
 from tests.support.mirror.accessibility import axe
 from tests.support.mirror.browser import PHONE, launched, scrolls_sideways, watched
+from tests.support.mirror.trips import Trips, disputes
 from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
@@ -262,6 +264,36 @@ def test_a_case_says_on_its_first_screen_who_warned_before_the_failure(shared, t
         "pack-7's heat, in degreeCelsius",
         'pack-7\'s soh ("State of health"), in percent',
     ]
+
+
+WHO_HAD_IT = {
+    "goes-on": ("It began with polar", ["polar", "20 min", "swift", "30 min"]),
+    "second-leg": ("swift had it the whole time", ["swift", "55 min"]),
+    "before-pickup": ("utility (the owner) had it the whole time", ["utility", "45 min"]),
+    "corrected-away": ("It began with polar", ["polar", "20 min", "swift", "30 min"]),
+    "twice": ("again at 13:00 with swift", ["polar", "40 min", "swift", "60 min"]),
+    "gap": ("No readings for 70 minutes", ["polar", "10 min", "swift", "70 min"]),
+    "unseen-start": ("last good reading was at 09:00, with polar", ["swift", "60 min"]),
+    "taken-over": ("polar did NOT sign", ["polar", "20 min", "swift", "30 min"]),
+}
+
+
+def test_the_first_screen_names_who_had_the_box_in_60_words_above_a_chart(tab, tmp_path):
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        cases = {box: trips.file(each) for box, each in disputes(trips).items()}
+    verifier = HtmlVerifier(tab)
+    for box, (words, legs) in WHO_HAD_IT.items():
+        assert verifier.check(cases[box]) == "PROVEN"
+        for size in (SMALL_LAPTOP, PHONE):
+            tab.set_viewport_size(size)
+            above = " ".join(verifier.on_first_screen("#bar, #answer > p"))
+            assert words in above
+            assert len(above.split()) <= 60
+            chart = tab.locator("#trip svg:visible")
+            assert sum(map(chart.bounding_box().get, ("y", "height"))) <= size["height"]
+            assert chart.locator("text.limit").all_text_contents() == ["limit 8"]
+            assert chart.locator("text.held").all_text_contents() == legs
+            assert not scrolls_sideways(tab)
 
 
 @pytest.mark.full

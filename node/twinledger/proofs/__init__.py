@@ -8,8 +8,8 @@ bytes, ``verify`` either raises a LedgerError or returns the proven result.
 
 Read in this order: ``claims`` (the kinds of claims and their fields), ``bundle`` (the file format),
 ``verify`` (the entry point), ``traces`` and ``approvals`` (files of many bundles),
-``checking/`` (the individual checks), ``wording/`` (the result in
-plain sentences), ``light_client`` (following the ledger from head to head), ``building/`` (making
-bundles from a node's chain), ``visibility`` (what may be proven to whom). They share
+``checking/`` (the individual checks), ``excursions/`` (evidence for an alarm), ``wording/`` (the
+result in plain sentences), ``light_client`` (following the ledger from head to head), ``building/``
+(making bundles from a node's chain), ``visibility`` (what may be proven to whom). They share
 ``block_paths``, ``signed_transactions`` and ``series/`` (private series).
 """

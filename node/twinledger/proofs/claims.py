@@ -418,6 +418,59 @@ class CaseClaim:
     private: tuple[SeriesClaim, ...] = ()
 
 
+@frozen
+class StatedEpisode:
+    """The sender's word on an episode of a clause that a verifier cannot evaluate.
+
+    Attributes:
+        start_us: Its start.
+        until_us: Its end; if it `is_open`, its last reading.
+        is_open: Whether it goes on at the end of the period.
+        peak: Its worst value, if it has one.
+        as_recorded: Whether it is an episode of the readings before all corrections.
+    """
+
+    start_us: int
+    until_us: int
+    is_open: bool
+    peak: float | None
+    as_recorded: bool
+
+
+@frozen
+class ExcursionClaim:
+    """The evidence for an alarm: a clause, all readings of a period, and who had the twin then.
+
+    Attributes:
+        id: The twin.
+        alarm: The name of an event that the clause raises.
+        rule: The clause: a version of a rule, such as ``maker/cold@1``.
+        series: A series of the twin that the clause reads; empty if it reads none.
+        from_us: The beginning of the period, a whole hour.
+        to_us: Its end, which is excluded.
+        readings: A canonical list: time and value of each public sample, in the digests' order.
+        public: The proof that the twin's tree has no record of a private series of that name.
+        states: Heights ascending. Each has the twin alone; the last has totals and custody.
+        blocks: The receipts of recordings, of sales and of the twin's creation.
+        private: The samples of the series, if it is private.
+        stated: The episodes, if a verifier cannot compute them.
+    """
+
+    kind: ClassVar[str] = "excursion"
+    id: str
+    alarm: str
+    rule: str
+    series: str
+    from_us: int
+    to_us: int
+    readings: bytes
+    public: bytes
+    states: tuple[BlockState, ...]
+    blocks: tuple[BlockReceipts, ...]
+    private: tuple[SeriesClaim, ...] = ()
+    stated: tuple[StatedEpisode, ...] = ()
+
+
 Claim = (
     HeadClaim
     | TwinClaim
@@ -431,6 +484,7 @@ Claim = (
     | PartsClaim
     | TransactionsClaim
     | CaseClaim
+    | ExcursionClaim
     | SeriesClaim
     | FalseSealClaim
 )
@@ -449,6 +503,7 @@ CLAIMS: dict[str, type[Claim]] = {
         PartsClaim,
         TransactionsClaim,
         CaseClaim,
+        ExcursionClaim,
         SeriesClaim,
         FalseSealClaim,
     )

@@ -44,7 +44,9 @@ from twinledger.proofs.claims import Claim, HeadClaim
 
 if TYPE_CHECKING:
     from twinledger.proofs.checking import case, false_seals, history, reads, series, transactions
+    from twinledger.proofs.excursions import checking as excursions
 else:
+    excursions = deferred("twinledger.proofs.excursions.checking")
     false_seals = deferred("twinledger.proofs.checking.false_seals")
     series = deferred("twinledger.proofs.checking.series")
     case = deferred("twinledger.proofs.checking.case")
@@ -65,6 +67,7 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "parts": lambda claim, head: reads.check_parts(claim, head),  # noqa: PLW0108
     "transactions": lambda claim, head: reads.check_transactions(claim, head),  # noqa: PLW0108
     "case": lambda claim, head: case.check_case(claim, head),  # noqa: PLW0108
+    "excursion": lambda claim, head: excursions.check_excursion(claim, head),  # noqa: PLW0108
     "series": lambda claim, head: series.check_series(claim, head),  # noqa: PLW0108
     "false_seal": lambda claim, head: false_seals.check_false_seal(claim, head),  # noqa: PLW0108
 }

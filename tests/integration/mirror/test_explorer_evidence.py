@@ -8,13 +8,17 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Page, expect
 
+from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror.acting import aside, companies, dialog, log_in, press, write
 from tests.support.mirror.browser import PHONE, chromium, scrolls_sideways, tab  # noqa: F401
 from tests.support.mirror.signing import SigningMirror
 from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.proofs.verify import verify
 
 pytestmark = pytest.mark.full
+
+MARCH_US = 1_772_323_200_000_000
 
 
 @pytest.fixture(scope="module")
@@ -26,6 +30,14 @@ def mirror(tmp_path_factory) -> Iterator[SigningMirror]:
         write(mirror, pack, cell, op.relate("pack-7", "contains", "cell-1"))
         write(mirror, op.update_twin("pack-7", set={"soh": 83}))
         write(mirror, op.raise_event("pack-7", "hot", 61))
+        rule = definition("when telemetry.heat > 8 then raise warm", "cold", 'twin "box-5"')
+        write(
+            mirror,
+            op.create_twin("box-5"),
+            *adopted(rule, mirror.member),
+        )
+        for minute, heat in enumerate((5.0, 12.5, 5.0)):
+            write(mirror, op.record("box-5", {"heat": [(MARCH_US + minute * MINUTE_US, heat)]}))
         yield mirror
 
 
@@ -67,3 +79,18 @@ def test_a_route_gives_the_notes_or_the_file_with_what_is_left_out(mirror, tab: 
     chain_id = bytes.fromhex(tab.request.get(f"{address}&proof=true").json()["proof"]["chain_id"])
     assert verify(answer.body(), chain_id).claim.facts["discloses"] == notes["discloses"]
     assert tab.request.get(f"{address}&values=sho").status == 404
+
+
+def test_the_dialog_and_the_route_offer_the_evidence_for_an_alarm(mirror, tab: Page):
+    log_in(tab, mirror, "clerk", "/twins/box-5")
+    press(tab, "Download evidence")
+    press(dialog(tab), "Show who had it")
+    expect(dialog(tab)).to_contain_text("1 minute, peak 12.5")
+    with tab.expect_download() as download:
+        dialog(tab).get_by_role("button", name="Download").click()
+    chain_id = bytes.fromhex(dialog(tab).locator("pre").inner_text())
+    answer = tab.request.get(f"{mirror.url}/api/v1/twins/box-5/evidence?alarm=warm&format=proof")
+    one, other = (
+        verify(it, chain_id) for it in (download.value.path().read_bytes(), answer.body())
+    )
+    assert one.summary[0] == other.summary[0]

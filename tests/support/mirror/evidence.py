@@ -1,5 +1,7 @@
 """A chain in memory with a mirror's database, from which cases are assembled."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -20,6 +22,7 @@ from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
+MEMBERS = ("maker", "plant", "utility")
 GUEST = "plant/guest"
 OLD_US = int(datetime(2013, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
 
@@ -27,8 +30,8 @@ OLD_US = int(datetime(2013, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
 class Archive(Ledger):
     """Its blocks reach the database when a case is asked for. Close it."""
 
-    def __init__(self, url: str | Path) -> None:
-        super().__init__(founded("three", ["maker", "plant", "utility"]))
+    def __init__(self, url: str | Path, members: Any = MEMBERS) -> None:
+        super().__init__(founded("three", members))
         self.database = Database.open(url)
         self._writer = Writer(self.database, self.genesis.chain_id)
         self._unstored = [certified(self.newest)]
@@ -48,13 +51,17 @@ class Archive(Ledger):
         """Makes an empty block at a time."""
         self.append(time_us=time_us)
 
-    def case(self, *request: Any, by: str = "utility/admin", **options: Any) -> Case:
+    @contextmanager
+    def view(self, by: str = "utility/admin") -> Iterator[View]:
         if self._unstored:
             builder = self.builder()
             self._writer.append(self._unstored, proof=builder.bundle(builder.head_claim()))
             self._unstored = []
         with self.database.reading(None) as connection:
-            view = View.open(connection, by, self.now_us)
+            yield View.open(connection, by, self.now_us)
+
+    def case(self, *request: Any, by: str = "utility/admin", **options: Any) -> Case:
+        with self.view(by) as view:
             return assemble(view, no_progress, CaseRequest(*request, **options))
 
     def close(self) -> None:

@@ -32,7 +32,11 @@ def _behind(code: Code, detail: str, files: Files) -> LedgerError:
 
 
 def run_job(
-    connection: Connection, files: Files, work: Callable[[View, OnProgress], Answer]
+    connection: Connection,
+    files: Files,
+    work: Callable[[View, OnProgress], Answer],
+    *,
+    awaits_alarms: bool = False,
 ) -> Answer:
     """Returns ``work(view, progress)`` with the user's rights, however long that takes.
 
@@ -40,6 +44,8 @@ def run_job(
     """
     reached, deadline = -1, 0.0
     with mirror_reader(connection, files) as reader, progress_bar(_LINE_SECONDS) as progress:
+        if awaits_alarms:
+            reader.await_alarms()
         while True:
             try:
                 return reader.ask(work, progress)

@@ -59,12 +59,19 @@ def _no_mirror(cause: LedgerError, request: CaseRequest, connection: Connection)
 
 @exampled_command(
     example="""
+twinledger twin evidence box-5 --alarm excursion --out claim.proof
 twinledger twin evidence pack-7 --values soh,co2 --with-parts --devnet D
 twinledger twin evidence pack-7 --from 2026-03-01T00:00Z --to 2026-04-01T00:00Z --dry-run
 twinledger twin evidence car-3 --from now-30d --relationship fitted_in --out car.proof --yes
 """,
 )
 @twin_argument
+@click.option(
+    "--alarm",
+    metavar="NAME",
+    help="Show who had the twin during this alarm, and for how long: with its rule, the readings,"
+    " the hand-overs and all corrections. It finds the period by itself.",
+)
 @click.option(
     "--from",
     "from_us",
@@ -77,7 +84,8 @@ twinledger twin evidence car-3 --from now-30d --relationship fitted_in --out car
     "to_us",
     callback=time_of,
     metavar="TIME",
-    help="The end, which is excluded. Later values and owners stay hidden. [default: open]",
+    help="The end, which is excluded. Later values and sales stay hidden, but not who corrected a"
+    " reading of the period. [default: open]",
 )
 @click.option(
     "--values",
@@ -114,6 +122,7 @@ twinledger twin evidence car-3 --from now-30d --relationship fitted_in --out car
 def evidence(
     *,
     twin_id: str,
+    alarm: str | None,
     from_us: int | None,
     to_us: int | None,
     values: Sequence[str],
@@ -128,6 +137,9 @@ def evidence(
 ) -> None:
     """Writes one file with a twin's values, alarms, work orders and owners, for a dispute.
 
+    With --alarm the file answers one question: who had the twin while the alarm's condition held.
+    The recipient's verifier computes that from the readings.
+
     It says what the file discloses and what it leaves out, and asks before it saves. The period
     goes by the times that devices stated, or else by those of the blocks.
 
@@ -137,8 +149,11 @@ def evidence(
         raise click.UsageError("it cannot ask with --json; add --yes or --dry-run")
     if values and not split_names(values):
         raise click.UsageError("--values names nothing; leave it out to get all values")
+    if alarm == "":
+        raise click.UsageError("--alarm names nothing; give the name of an alarm")
     names = split_names(values), with_parts, split_names(relationships)
-    case = _assemble(CaseRequest(twin_id, from_us, to_us, *names, kilobytes), connection, files)
+    request = CaseRequest(twin_id, from_us, to_us, *names, kilobytes, alarm or "")
+    case = _assemble(request, connection, files)
     if not wants_json():
         _print_disclosure(case)
     if not (yes or dry_run):
@@ -169,12 +184,14 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
     def ask(question: Question) -> Proof:
         return connection.run(lambda ledger: ledger.prove(question))
 
-    return run_job(connection, files, partial(assemble, request=request, ask=ask))
+    work = partial(assemble, request=request, ask=ask)
+    return run_job(connection, files, work, awaits_alarms=bool(request.alarm))
 
 
 def _address_of(request: CaseRequest) -> str:
     """Returns the address at which a mirror answers this very request."""
     parameters = {
+        "alarm": request.alarm,
         "from": _time_parameter(request.from_us),
         "to": _time_parameter(request.to_us),
         "values": ",".join(request.values),
@@ -197,6 +214,7 @@ def _time_parameter(time_us: int | None) -> str:
 
 def _print_disclosure(case: Case) -> None:
     sections = {
+        "Its reader will first see:": case.proof.proven.claim.summary[:1],
         f"This file of {len(case.proof.raw):,} bytes discloses:": case.notes.discloses,
         "Chosen for you:": case.notes.choices,
         "Left out:": case.notes.left_out,
@@ -204,6 +222,8 @@ def _print_disclosure(case: Case) -> None:
     for heading, sentences in sections.items():
         if sentences:
             click.echo("\n  ".join([heading, *sentences]) + "\n")
+    if case.proof.proven.claim.facts.get("clauses"):
+        click.echo("To show who had the twin during an alarm, and how long, use --alarm NAME.\n")
     print_condition(case.proof)
 
 

@@ -4,4 +4,7 @@ Read in this order: ``request`` (the question and its answer), ``assembling`` (w
 room is short), ``draft`` (the growing claim and its size), ``readable`` (the tables, as far as
 the asker may read them), ``scope`` (values and heights), and then the kinds of content:
 ``states``, ``totals``, ``private_series``, ``events`` and ``related``.
+
+Evidence for an alarm is never cut. ``finding`` chooses its clause and its period, and
+``excursions`` builds its claim.
 """

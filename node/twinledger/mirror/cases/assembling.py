@@ -13,8 +13,11 @@ from typing import Any
 from sqlalchemy import Row
 
 from twinledger.client import Proof, Question
+from twinledger.ledger.escapes import escape_path
+from twinledger.mirror.alarms import coverage
 from twinledger.mirror.cases import events
 from twinledger.mirror.cases.draft import Draft, Queue
+from twinledger.mirror.cases.excursions import excursion_case
 from twinledger.mirror.cases.private_series import AskNode, add_private_series
 from twinledger.mirror.cases.related import Related
 from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
@@ -43,6 +46,8 @@ async def make_case(
 ) -> Case:
     """Runs `assemble` as a job of a mirror, whose node proves the private series."""
     loop = asyncio.get_running_loop()
+    if request.alarm:
+        await coverage.wait(mirror, identity)
 
     def ask(question: Question) -> Proof:
         asking = fetching.from_node(mirror, identity, question)
@@ -59,9 +64,12 @@ def assemble(
     Raises:
         LedgerError: TWIN_NOT_FOUND, PROPERTY_NOT_FOUND, BAD_REQUEST, or an error of the archive.
     """
-    request = replace(request, twin_id=view.twin(request.twin_id).twin_id)
+    alarm = request.alarm and escape_path(request.alarm)
+    request = replace(request, twin_id=view.twin(request.twin_id).twin_id, alarm=alarm)
     prover = Prover(view, progress=progress)
     scope = Scope(view, request, min(view.height, prover.builder.certified(None)))
+    if request.alarm:
+        return excursion_case(scope, prover, progress, ask)
     size = request.kilobytes * 1_000
     frame = len(prover.builder.bundle(CaseClaim(request.twin_id, (), ())))
     draft = Draft(prover.builder, proof_rights(view), max(size - frame - 1, size // 2))
@@ -91,6 +99,7 @@ class _Assembly:
         self._alarms, self._closings = events.alarms(scope, draft), events.closings(scope, draft)
         self._open_alarms, self._older_alarms = events.open_alarms(scope, draft)
         self._ownership = events.ownership(scope, draft)
+        self._custody, self._clauses = events.custody(scope, draft), events.clauses(scope, draft)
         self._creation = events.creation(scope, draft)
         self._orders = related.order_queue(draft, self._states)
         self._parts = related.part_queue(draft, self._states)
@@ -104,6 +113,8 @@ class _Assembly:
         self._alarms.fill(draft, room // 5)
         for queue in (
             self._ownership,
+            self._custody,
+            self._clauses,
             self._orders,
             self._closings,
             self._open_alarms,
@@ -117,7 +128,7 @@ class _Assembly:
             series.add_coarsely(share // (len(self._series) - position))
             share -= before - draft.room
         self._add_models(room // 10, [self._scope.twin_id])
-        for queue in (self._alarms, self._orders, self._closings, self._ownership):
+        for queue in (self._alarms, self._orders, self._closings, self._ownership, self._custody):
             progress("Choosing the evidence", 0, 0)
             queue.fill(draft, draft.room)
         add_private_series(self._scope, draft, ask, draft.room * 7 // 8)
@@ -140,7 +151,7 @@ class _Assembly:
     def _add_models(self, bytes_max: int, twin_ids: list[str]) -> None:
         """Adds the models of some twins in the draft, each with all that it builds on."""
         draft, floor = self._draft, self._draft.room - bytes_max
-        height = self._scope.newest if self._series else self._states.end
+        height = self._scope.newest if self._series or self._custody.total else self._states.end
         records = [each for slot, each in draft.records("twin") if slot.holder in twin_ids]
         for part in reversed(records):
             model = TwinRecord.decode(part.id, part.record).model
@@ -187,6 +198,8 @@ class _Assembly:
         yield from self._orders.omissions("work order", advice=_advice(self._orders))
         yield from self._closings.omissions("closing of alarms", "closings of alarms")
         yield from self._ownership.omissions("transfer or retirement", "transfers and retirements")
+        yield from self._custody.omissions("hand-over or report", "hand-overs and reports")
+        yield from self._clauses.omissions("rule that raised an alarm", "rules that raised alarms")
         if view.history_from > 1:
             yield f"Whatever happened before block {view.history_from:,}: the mirror lacks blocks."
         if scope.newest < view.height:

@@ -7,7 +7,9 @@ from functools import lru_cache
 from typing import Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
 
 from twinledger.ledger.canonical import encode
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.state_proof import End
 from twinledger.mirror.cases.scope import LARGER
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.building.builder import Builder
@@ -24,6 +26,7 @@ from twinledger.proofs.claims import (
 from twinledger.proofs.visibility import ProofVisibility
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.effects import EffectRecord
+from twinledger.twins.private.bindings import private_leaf_key, private_twin_key
 
 Item = TypeVar("Item")
 
@@ -58,6 +61,12 @@ class Draft:
         self._builder, self._rights = builder, rights
         self._records: Piece = {}
         self._trees = lru_cache(2)(lambda height: BlockTrees(builder, height))
+
+    def copy(self) -> "Draft":
+        """Returns a draft with the same pieces, which grows by itself."""
+        other = Draft(self._builder, self._rights, self.room)
+        other._records = {**self._records}
+        return other
 
     @property
     def state_heights(self) -> list[int]:
@@ -122,6 +131,30 @@ class Draft:
         values = {Slot("value", height, key=each.key): each for each in claim.values}
         return self._state(height) | values
 
+    def present(self, height: int, keys: Sequence[bytes]) -> Piece:
+        """Returns those values of the state tree that exist."""
+        state = self._builder.chain.state
+        return self.values(height, [key for key in keys if state(key, height).value is not None])
+
+    def is_public(self, height: int, twin_id: TwinId, series: str) -> tuple[bytes, Piece]:
+        """Returns the proof that a series is not private: in the twin's tree, or else a piece.
+
+        In the twin's tree it may end at the hashes of another entry, which must not be hidden.
+        In the state tree it discloses what an empty period of totals does.
+        """
+        chain, key = self._builder.chain, private_leaf_key(series).encode()
+        proof = chain.twin_property(twin_id, key, height).proof
+        may = self._rights.visibility
+        if proof and (may.whole or may.reads_all_of(twin_id) or proof.end is End.EMPTY):
+            return proof.encode(), {}
+        (value,) = state_claim(self._builder, [private_twin_key(twin_id)], height).values
+        if value.value is not None:
+            detail = (
+                f"to prove that {series} has no private readings, you must read all of {twin_id}"
+            )
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        return b"", {Slot("value", height, key=value.key): value}
+
     def series(self, height: int, name: str, claim: Any) -> Piece:
         """Returns a node's claim of a private series after a block, under the draft's head."""
         state = replace(claim.state, block=self._builder.block(height))
@@ -144,6 +177,10 @@ class Draft:
         """Returns such a receipt; None if it is hidden."""
         if not self.may_disclose(height, index, signed, effect):
             return None
+        return self.public_operation(height, index, signed, effect)
+
+    def public_operation(self, height: int, index: int, signed: bytes, effect: bytes) -> Piece:
+        """Returns the same for a transaction that has only what everybody may read."""
         outcome = self._trees(height).outcome(index, lambda _, each: each == effect)
         receipt = ReceiptProof(outcome.receipt, outcome.receipt_path, outcome.sides, None)
         piece = self.header(height) | {Slot("receipt", height, index): receipt}

@@ -6,14 +6,17 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Subquery, func, select
 
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.transaction import operation_messages
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue, Slot
-from twinledger.mirror.cases.scope import Scope, event_time
+from twinledger.mirror.cases.scope import LISTED_MAX, Scope, event_time
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs import signed_transactions
+from twinledger.proofs.excursions.entries import ENTRIES_MAX
+from twinledger.twins.custody import entry_key
 from twinledger.twins.effects import EffectRecord
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
 
@@ -25,6 +28,7 @@ OTHERS: Final = "the same transaction is also about twins or matters that were n
 MISSING: Final = "this mirror lacks the block"
 
 _OF_LIFE: Final = (EventKind.TWIN_TRANSFERRED.value, EventKind.TWIN_RETIRED.value)
+_OF_RULES: Final = ("add_rule", "accept_rule")
 _WITH_PROPERTIES: Final = ("create_twin", "update_twin", "migrate_twin")
 _WITH_SAMPLES: Final = ("record", "recount_samples", "correct_samples")
 
@@ -152,6 +156,42 @@ def open_alarms(scope: Scope, draft: Draft) -> tuple[Queue[Row[Any]], int]:
     queue = _queue(scope, draft, earlier, "name", is_chosen)
     (counted,) = scope.view.rows(select(func.count()).select_from(earlier))
     return queue, counted[0] - queue.total
+
+
+def clauses(scope: Scope, draft: Draft) -> Queue[str]:
+    """Returns the additions of the rules that raised the period's alarms."""
+    table = readable.alarms(scope.view, scope.twin_id)
+    query = select(table.c.authors).where(scope.during(table)).distinct()
+    authors = scope.view.rows(query.order_by(table.c.authors).limit(LISTED_MAX))
+
+    def piece_of(version: str) -> Piece | str:
+        if (row := readable.addition(scope.view, version)) is None:
+            return MISSING
+        operations = operation_messages(signed_transactions.split(row.signed).body)
+        if any(each.WhichOneof("kind") not in _OF_RULES for each in operations):
+            return OTHERS
+        return draft.public_operation(row.height, row.transaction_index, row.signed, b"")
+
+    return Queue([it for (it,) in authors if is_rule_version(it)], piece_of)
+
+
+def custody(scope: Scope, draft: Draft) -> Queue[int]:
+    """Returns the numbers of the period's hand-overs and reports, from the one in force before."""
+    view, twin_id = scope.view, scope.twin_id
+    numbers = [*readable.custody_between(view, twin_id, scope.from_us, scope.to_us)[:ENTRIES_MAX]]
+    while numbers:
+        entry = readable.custody_entry(view, twin_id, numbers[-1])
+        time_us = entry.origin.effective_time_us if entry.kind.is_report else entry.since_us
+        if time_us < scope.to_us and entry.origin.height <= scope.newest:
+            break
+        numbers.pop()
+
+    def piece_of(number: int) -> Piece | None:
+        is_next = number == numbers[len(queue.added)]  # a verifier refuses a run with a hole
+        return draft.values(scope.newest, [entry_key(twin_id, number)]) if is_next else None
+
+    queue = Queue(numbers, piece_of)
+    return queue
 
 
 def closings(scope: Scope, draft: Draft) -> Queue[Row[Any]]:

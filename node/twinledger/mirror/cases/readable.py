@@ -4,6 +4,7 @@
 and its notes. So no other module of this package names a table, which a test makes sure of.
 """
 
+from bisect import bisect_left
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, Final
@@ -13,6 +14,7 @@ from sqlalchemy import Row, Select, Subquery, Table, and_, false, func, or_, sel
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -23,8 +25,10 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.custody import CustodyEntry, find_custody, load_entries
 from twinledger.twins.private.bindings import find_private_series, find_private_twin
 from twinledger.twins.private.collections import find_collection
+from twinledger.twins.rules.records import split_version_name
 from twinledger.twins.series.totals import TotalsKey
 
 BLOCKS: Final = schema.blocks.c
@@ -144,6 +148,44 @@ def transaction(view: View, twin_id: str, version: int) -> Row[Any] | None:
     return row
 
 
+def addition(view: View, rule_version: str) -> Row[Any] | None:
+    """Returns the `height`, `transaction_index` and `signed` of the addition of a rule's version.
+
+    The transaction may hold other things than the rule, which everybody may read.
+    """
+    (rule, number), added = split_version_name(rule_version), schema.rule_versions.c
+    stored = schema.transactions.c
+    row: Row[Any] | None = view.row(
+        select(stored.height, stored.transaction_index, stored.signed)
+        .where(added.rule == rule, added.version == number)
+        .where(stored.height == added.height, stored.transaction_index == added.transaction_index)
+    )
+    return row
+
+
+def custody_between(view: View, twin_id: TwinId, from_us: int, to_us: int) -> range:
+    """Returns the numbers of a period's entries of custody, and of the nearest on each side.
+
+    It begins with no report, so that it names the hand-over in force. All a twin's readers may read
+    them.
+    """
+    record = find_custody(view.state, twin_id) if view.visibility.knows(twin_id) else None
+    numbers = range(1, record.entries + 1 if record else 1)
+
+    def since_us(number: int) -> int:
+        return custody_entry(view, twin_id, number).since_us
+
+    first = max(bisect_left(numbers, from_us, key=since_us), 1)
+    while first > 1 and custody_entry(view, twin_id, first).kind.is_report:
+        first -= 1
+    return range(first, min(bisect_left(numbers, to_us, key=since_us) + 1, len(numbers)) + 1)
+
+
+def custody_entry(view: View, twin_id: TwinId, number: int) -> CustodyEntry:
+    """Returns an entry that `custody_between` has named."""
+    return load_entries(view.state, twin_id, [number])[0]
+
+
 def has_samples_before(view: View, twin_id: TwinId, time_us: int) -> bool:
     """Returns whether any series of a twin begins before a time."""
     series = schema.series.c
@@ -160,6 +202,16 @@ def has_totals(view: View, key: TotalsKey) -> bool:
 def samples(view: View, twin_id: TwinId, series: str, need: Need) -> Subquery:
     """Returns the needed `sample_rows` of a series."""
     return _of_series(view, twin_id, series, table_for(view, [replace(need, series=series)]))
+
+
+def counts(row: Any) -> Sql:
+    """Returns the condition that one of those `samples`, given their columns, is not withdrawn."""
+    return func.coalesce(row.type, "") != schema.WITHDRAWN
+
+
+def value_in(row: Row[Any]) -> Any:
+    """Returns the exact value of one of those `samples`."""
+    return sample_of(row.number, row.json)
 
 
 def totals(view: View, twin_id: TwinId, series: str) -> Subquery:

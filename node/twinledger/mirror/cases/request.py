@@ -24,6 +24,7 @@ class CaseRequest:
         with_parts: Whether to include the directly related twins.
         relationships: If there are any, only the twins related by these names are included.
         kilobytes: The size that the file is to stay under.
+        alarm: If it names one, the file is about that alarm, and has all that it needs.
     """
 
     twin_id: str
@@ -33,8 +34,16 @@ class CaseRequest:
     with_parts: bool = False
     relationships: tuple[str, ...] = ()
     kilobytes: int = KILOBYTES
+    alarm: str = ""
 
     def __post_init__(self) -> None:
+        is_chosen = self.values or self.with_parts or self.relationships
+        if self.alarm and (is_chosen or self.kilobytes != KILOBYTES):
+            detail = "evidence for an alarm has what its rule reads, and no other values or parts"
+            advice = (
+                "Leave out the values, the parts and the size, or make a second file with them."
+            )
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=advice)
         if self.from_us is not None and self.to_us is not None and self.to_us <= self.from_us:
             detail = "the period must end after it begins; its end is excluded"
             raise LedgerError(Code.BAD_REQUEST, detail)

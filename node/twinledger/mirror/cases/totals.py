@@ -13,7 +13,7 @@ from sqlalchemy import Row, func, select
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import LATER_OWNER, Accompanying, update_queue
+from twinledger.mirror.cases.events import Accompanying, update_queue
 from twinledger.mirror.cases.scope import LARGER, LISTED_MAX, Scope
 from twinledger.mirror.reading.sql.old_samples import (
     Need,
@@ -216,8 +216,6 @@ class SeriesTotals:
         def piece_of(each: Row[Any]) -> Piece | str | None:
             if each.last_us >= scope.to_us:
                 return "it has a sample from after the period"
-            if scope.names_later_owner(each.authors, each.height):
-                return LATER_OWNER
             if not self._periods or each.hour_us < self._periods[0].from_us:
                 return None
             key = correction_key(self._key(periods_at(each.hour_us)[_HOUR]), each.revision)
@@ -238,7 +236,10 @@ class SeriesTotals:
         return update_queue(scope, self._draft, versions, Accompanying.CHOSEN)
 
     def choices(self) -> Iterator[str]:
-        """Yields a sentence if the totals reach beyond the period."""
+        """Yields a sentence if the totals or their corrections reach beyond the period."""
+        added = self._corrections.added
+        if any(self._scope.names_later_owner(it.authors, it.height) for it in added):
+            yield f"A later owner corrected {name(self._series)}, so the file names that company."
         if not self._periods:
             return
         scope = self._scope

@@ -14,6 +14,8 @@ from typing import Any, Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.names import member_of
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
@@ -41,14 +43,20 @@ from twinledger.proofs.claims import (
     StateClaim,
     ValueProof,
 )
+from twinledger.proofs.excursions.clause import Clause
+from twinledger.proofs.excursions.entries import run_of_entries
 from twinledger.proofs.series.result import ProvenSeries, makers_word
 from twinledger.proofs.wording.case import case_limits, case_statements
+from twinledger.proofs.wording.clauses import clause_phrase
+from twinledger.proofs.wording.custody import custody_sentence
 from twinledger.proofs.wording.disclosure import disclosure
 from twinledger.proofs.wording.summaries import models_in
+from twinledger.twins.custody import ENTRIES, CustodyEntry
 from twinledger.twins.effects import Applied
 from twinledger.twins.models import read_model
 from twinledger.twins.models.describing import Part, all_parts, part_at, preferred_text
 from twinledger.twins.models.records import MODELS
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.twins.series.corrections import CORRECTIONS, split_hour_record_key
 from twinledger.twins.series.totals import TOTALS, TotalsKey
 from twinledger.v1.model_pb2 import Labels, Model
@@ -72,6 +80,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         for each in claim.states[-1].values:
             check_value(state_headers[-1], each)
         models, series = _records(claim.states[-1])
+        custody = _custody(claim)
     meanings, private = _Meanings(models), _private_series(claim, head)
     with errors_as(Code.PROOF_TRANSACTION):
         check_ascending([each.height for each in block_headers])
@@ -92,6 +101,12 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             "model_labels": {key: _label(each.labels) for key, each in models.items()},
             **timeline_and_links(claim.id, happenings, states, series),
         }
+        if custody:
+            facts["custody"] = [
+                to_json(each) | {"text": custody_sentence(claim.id, each)} for each in custody
+            ]
+        if clauses := dict(_clauses(happenings)):
+            facts["clauses"] = clauses
         if private:
             facts["private_series"] = [each.to_json() for each in private]
             facts["complete"] = all(each.is_complete for each in private)
@@ -147,7 +162,7 @@ def _records(state: BlockState) -> tuple[dict[str, Model], list[Facts]]:
             by_series.setdefault(TotalsKey.parse(rest)[:2], []).append(each)
         elif each.key.startswith(CORRECTIONS):
             by_series.setdefault(split_hour_record_key(rest)[0][:2], []).append(each)
-        else:
+        elif not each.key.startswith(ENTRIES):
             raise LedgerError(Code.PROOF_STATE, f"{quoted(each.key)} has no part in a case")
     if len(of_models) > MODELS_MAX:
         raise LedgerError(Code.PROOF_STATE, f"a case has at most {MODELS_MAX} models")
@@ -159,6 +174,22 @@ def _records(state: BlockState) -> tuple[dict[str, Model], list[Facts]]:
             raise LedgerError(Code.PROOF_STATE, "it has a correction without its totals")
         series.append(totals.to_json())
     return {each.model.id: each.model for each in models_in(models)}, series
+
+
+def _custody(claim: CaseClaim) -> list[CustodyEntry]:
+    values = {each.key: each.value for each in claim.states[-1].values}
+    return [entry for _, entry in run_of_entries(claim.id, values)]
+
+
+def _clauses(happenings: Sequence[Happening]) -> Iterator[tuple[str, str]]:
+    """Yields the words for each added version of a rule that has raised one of the alarms."""
+    applied = [each.applied for each in happenings]
+    raisers = {who for it in applied if it.operation.HasField("raise_event") for who in it.authors}
+    for each in applied:
+        added = each.operation.add_rule
+        version = f"{member_of(each.authors[0])}/{added.definition.name}@{added.version}"
+        if added.definition.HasField("when") and version in raisers:
+            yield version, clause_phrase(Clause(read_definition(added.definition)))
 
 
 def _label(labels: Labels) -> str:
@@ -242,17 +273,22 @@ def _point(leaf: Facts, unit: str, state: Facts) -> Facts:
     }
 
 
-def _happenings(header: BlockHeader, block: BlockReceipts) -> Iterator[Happening]:
+def check_receipts(header: BlockHeader, block: BlockReceipts) -> None:
+    """Checks that receipts are in their block, and in its order."""
     for proof in block.receipts:
         check_leaf(header.receipts_root, proof.receipt, decode_path(proof.path), proof.sides)
     check_ascending(position_of(it.sides, len(it.path) // _HASH_BYTES) for it in block.receipts)
+
+
+def _happenings(header: BlockHeader, block: BlockReceipts) -> Iterator[Happening]:
+    check_receipts(header, block)
     for proof in block.receipts:
         receipt = Receipt.decode(proof.receipt)
-        for each in _applied(receipt, proof):
+        for each in disclosed_operations(receipt, proof):
             yield Happening(header, receipt.transaction_id, each)
 
 
-def _applied(receipt: Receipt, proof: ReceiptProof) -> Iterator[Applied]:
+def disclosed_operations(receipt: Receipt, proof: ReceiptProof) -> Iterator[Applied]:
     """Yields the disclosed operations of a receipt whose inclusion was checked."""
     if not receipt.committed or receipt.effects:
         raise LedgerError(Code.PROOF_TRANSACTION, "it is no leaf of a committed transaction")

@@ -13,6 +13,8 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any
 
+from twinledger.ledger.names import is_rule_version
+
 Facts = dict[str, Any]
 
 _date, _height = itemgetter("time_us"), itemgetter("height")
@@ -24,7 +26,17 @@ def compare_dates(timeline: Sequence[Facts]) -> None:
     for entry in timeline:
         is_in_order = entry["kind"] == "alarm" and not entry["later_than"]
         entry["recorded_first"] = is_in_order and _date(entry) < _date(timeline[-1])
+    _excuse_arrivals(timeline)
     _mark_consequences(timeline)
+
+
+def _excuse_arrivals(timeline: Sequence[Facts]) -> None:
+    """A logger may be read on arrival, so no rule is late for following a creation or a sale."""
+    others = [each for each in timeline if each["kind"] not in ("creation", "transfer")]
+    _mark_late(copies := [{**each} for each in others])
+    for entry, copy in zip(others, copies, strict=True):
+        if any(map(is_rule_version, entry["authors"])):
+            entry["later_than"] = copy["later_than"]
 
 
 def _mark_late(timeline: Sequence[Facts]) -> None:

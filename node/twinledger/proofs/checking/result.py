@@ -73,7 +73,7 @@ class Proven:
 
     @property
     def is_complete(self) -> bool:
-        """False if a private series in it has a gap or a disputed seal."""
+        """False for a private series with a gap or a disputed seal, and for stated figures."""
         return bool(self.claim.facts.get("complete", True))
 
     @property

@@ -22,6 +22,7 @@ from twinledger.proofs.wording.links import (
 from twinledger.proofs.wording.operations import property_phrase
 from twinledger.proofs.wording.phrases import (
     ONLY_PUBLIC,
+    first_of,
     moment,
     name,
     names,
@@ -49,6 +50,9 @@ def case_summary(facts: Facts) -> Iterator[str]:
         for key in ("timeline", "values", "series")
     )
     sentences = [_headline(facts, entries), *timeline_summary(entries), *links_at_a_glance(facts)]
+    sentences += first_of(_clauses(facts), "clause")
+    custody = [each["text"] for each in facts.get("custody", ())]
+    sentences += first_of(custody, "hand-over or report", "hand-overs or reports")
     private = facts.get("private_series", ())
     sentences += [" ".join([main_sentence(each), *source_sentences(each)]) for each in private]
     changed = [each for each in courses if _has_changed(each)]
@@ -74,6 +78,8 @@ def case_summary(facts: Facts) -> Iterator[str]:
 def case_statements(facts: Facts) -> Iterator[str]:
     """Yields everything that the file shows, and then what it discloses."""
     yield from (f"{entry_sentence(each)} Block {each['height']}." for each in facts["timeline"])
+    yield from _clauses(facts)
+    yield from (each["text"] for each in facts.get("custody", ()))
     yield from map(link_sentence, facts["links"])
     for course in facts["values"]:
         yield from (f"{_held(course, point)}." for point in course["points"])
@@ -109,6 +115,10 @@ def case_limits(facts: Facts) -> Iterator[str]:
             "That every reading was recorded, in one unit, or who recorded those that are only"
             f" counted. More can be recorded or corrected after {_when(facts['states'][-1])}."
         )
+
+
+def _clauses(facts: Facts) -> list[str]:
+    return [f"The clause: {name(it)} {text}." for it, text in facts.get("clauses", {}).items()]
 
 
 # The states.

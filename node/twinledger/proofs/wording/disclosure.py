@@ -45,9 +45,11 @@ def disclosure(
     links = (link for twin in records for link in twin["relationships"])
     if own := {key for link in links for key in _keys(link.get("properties", {}))}:
         yield f"Of those links, the FURTHER values of {_counted(own, 'property', 'properties')}."
-    for totals in facts["series"]:
-        yield _totals(totals)
+    yield from map(_totals, facts["series"])
     yield from map(disclosure_sentence, facts.get("private_series", ()))
+    if custody := facts.get("custody"):
+        count = plural(len(custody), "hand-over or report", "hand-overs or reports")
+        yield f"{count}, with signers, notes and reservations."
     yield from _operations(operations, keys)
     known = twins | {twin["model"] for twin in records}
     if contents := {it for each in operations for it in _contents(each.operation, known)}:

@@ -113,7 +113,7 @@ def overview(summary: Sequence[str], claim: Claim, facts: dict[str, Any]) -> tup
     """Returns half a page on a checked claim, given its summary and its facts."""
     sentences = [legible(each) for each in summary]
     # The summary of a case or an erasure is written to be short, and none of it may be left out.
-    if claim.kind == "case" or "erasure" in facts or _fits(sentences):
+    if claim.kind in ("case", "excursion") or "erasure" in facts or _fits(sentences):
         return tuple(summary)
     opening = [_shortened(sentences[0], _MAIN_MAX), sentences[1]]
     if not isinstance(claim, HistoryClaim | PartsClaim):

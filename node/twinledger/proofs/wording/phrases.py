@@ -19,6 +19,8 @@ _REASON_MAX: Final = 1_000
 TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
+_SENTENCES_MAX: Final = 6
+_SENTENCE_MAX: Final = 600
 _NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
 _BOTH: Final = re.compile(r'("[^"]*") \[([A-Za-z0-9._:/-]+)\]')
 # Not strftime, whose names depend on the locale.
@@ -76,6 +78,13 @@ def some(phrases: Sequence[str], most: int = 5) -> str:
     return listing([*phrases[:most], f"{rest:,} more"] if rest > 0 else phrases)
 
 
+def first_of(sentences: Sequence[str], one: str, many: str = "") -> list[str]:
+    """Returns the first sentences that are not too long, and one that counts the rest."""
+    listed = [each for each in sentences if len(each) <= _SENTENCE_MAX][:_SENTENCES_MAX]
+    rest = plural(len(sentences) - len(listed), f"more {one}", many and f"more {many}")
+    return listed + [f"The details have {rest}."] * (len(listed) < len(sentences))
+
+
 def noun(count: int, one: str, many: str = "") -> str:
     """Returns the singular or the plural, which by default ends in an added s."""
     return one if count == 1 else many or f"{one}s"
@@ -118,8 +127,13 @@ def _are_counted(items: list[CanonicalValue]) -> bool:
 
 
 def for_reason(reason: str) -> str:
-    """Returns `giving the reason "..."`. One that the ledger allows is quoted whole."""
-    return f"giving the reason {(legible_quote if len(reason) <= _REASON_MAX else value)(reason)}"
+    """Returns `giving the reason "..."`."""
+    return f"giving the reason {whole_text(reason)}"
+
+
+def whole_text(text: str) -> str:
+    """Returns a reason or a note in quotes. One that the ledger allows is quoted whole."""
+    return (legible_quote if len(text) <= _REASON_MAX else value)(text)
 
 
 def rounded(number: float) -> str:

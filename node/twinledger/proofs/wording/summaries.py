@@ -355,6 +355,7 @@ _SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]]
     "parts": _parts,
     "transactions": _transactions,
     "case": lambda _claim, _header, facts: case_summary(facts),
+    "excursion": lambda _claim, _header, facts: iter([facts["answer"]]),
     "series": lambda _claim, _header, facts: series_sentences(facts),
     "false_seal": lambda _claim, header, facts: false_seal_sentences(header, facts),
 }

@@ -2,9 +2,11 @@
 
 import struct
 import time
+from dataclasses import replace
 
 import pytest
 
+from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import HOUR_US, Rig, rig_in
 from twinledger.cli.shell.proving import print_condition
@@ -14,6 +16,8 @@ from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.proofs import proving
 from twinledger.portal.explorer.claims import Checked
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.verify import verify
 
 NURSE, DOCTOR, GUEST = "utility/nurse", "utility/doctor", "utility/guest"
 START_US = (time.time_ns() // 1_000 // HOUR_US - 5) * HOUR_US
@@ -92,3 +96,24 @@ def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(war
     assert "ask the owner for a proof" in str(proof.proven.overview)
     print_condition(proof)
     assert "sealed or confirmed" in capsys.readouterr().out
+
+
+def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dropped(ward: Rig):
+    rule = "edition 2 when telemetry.heat > 8 for 30m then raise warm"
+    ward.write(op.create_twin("crate"), *adopted(definition(rule, "cold", 'twin "crate"')))
+    heat = [(START_US + n * HOUR_US // 6, 12.5 if 8 <= n < 13 else 5.0) for n in range(24)]
+    receipts = ward.ledger.twins.record("crate", {"heat": heat}, readers=[f"identity:{NURSE}"])
+    ward.wait_for(receipts[-1].height)
+    request = CaseRequest("crate", START_US, START_US + 4 * HOUR_US, alarm="warm")
+    proof = ward.run(make_case(ward.mirror, "utility/admin", request)).proof
+    assert proof.proven.summary[0].endswith(
+        "50 minutes, peak 12.5. utility (the owner) had it the whole time."
+    )
+    assert (proof.proven.is_complete, proof.proven.is_private) == (True, True)
+    bundle = Bundle.decode(proof.raw)
+    with refused(Code.PROOF_STATE):
+        verify(
+            replace(bundle, claim=replace(bundle.claim, private=())).encode(), proof.proven.chain_id
+        )
+    with refused(Code.SERIES_IS_PRIVATE):
+        ward.run(make_case(ward.mirror, GUEST, request))

@@ -166,7 +166,7 @@ def test_nothing_dated_after_the_end_comes_along_with_an_alarm(archive, later):
     )
 
 
-def test_no_alarm_or_correction_names_a_later_owner_or_has_a_later_sample(archive):
+def test_only_a_correction_names_a_later_owner_and_none_has_a_later_sample(archive):
     samples = [(old(1.1), 20.0), (old(2.9), 987.25)]
     archive.run(op.create_twin("a"))
     archive.run(op.record("a", {"heat": [(Timestamp(time_us), it) for time_us, it in samples]}))
@@ -175,13 +175,16 @@ def test_no_alarm_or_correction_names_a_later_owner_or_has_a_later_sample(archiv
     archive.run(*correcting("a", "heat", samples[:1], SampleChange(*samples[0], 21.0)), by=[MAKER])
     archive.run(op.raise_event("a", "hot", observed_at=Timestamp(old(2))), by=[MAKER])
     case = archive.case("a", old(1), old(2.5), ("heat",))
-    assert (entries(case), facts(case)["series"][0]["min"]) == ([], 21)
-    assert "CORRECTED" in " ".join(case.proof.proven.claim.statements)
+    assert ([kind for kind, _ in entries(case)], facts(case)["series"][0]["min"]) == (
+        ["correction"],
+        21,
+    )
+    assert "from 20.0 to 21.0" in " ".join(case.proof.proven.claim.statements)
+    assert "A later owner corrected heat, so the file names that company." in case.notes.choices
     owner = "its author would give away an owner from after the period."
     assert case.notes.left_out == (
         f"1 of 1 alarm: {owner}",
         "The details of 1 correction of heat: it has a sample from after the period.",
-        f"The details of 1 correction of heat: {owner}",
         "The single samples of heat: they come only with all their corrections.",
     )
 

@@ -8,8 +8,10 @@ from twinledger.files import html_verifier
 from twinledger.inputs.times import iso_time
 from twinledger.inputs.zones import local_microseconds
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import make_case
+from twinledger.mirror.cases.finding import alarm_names
 from twinledger.mirror.cases.readable import readable_keys
 from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest
 from twinledger.mirror.reading.view import View
@@ -40,7 +42,13 @@ def _offered(view: View, twin_id: str) -> dict[str, str]:
 
 async def _open(visit: Visit, twin_id: str) -> None:
     async def submit(fields: forms.Fields) -> None:
-        request = _request(twin_id, fields, has_values=bool(offered))
+        await make(_request(twin_id, fields, has_values=bool(offered)))
+
+    async def submit_alarm(fields: forms.Fields) -> None:
+        period = (_time_us(fields.get(each, "")) for each in ("since", "until"))
+        await make(CaseRequest(twin_id, *period, alarm=fields.get("alarm", "")))
+
+    async def make(request: CaseRequest) -> None:
         with waiting:
             watcher = verifying.show_progress("the evidence", lambda: window.is_open)
         try:
@@ -60,13 +68,28 @@ async def _open(visit: Visit, twin_id: str) -> None:
 
     with inputs.dialog(visit, f"Evidence about {twin_id}") as window:
         offered = await visit.ask(_offered, twin_id)
+        alarms = await visit.ask(alarm_names, twin_id)
         with elements.line(classes="stack") as asking:
+            if alarms:
+                with forms.form(submit_alarm):
+                    _alarm_fields(alarms)
+                Tag("h2", "name", "Or all that happened in a period")
             elements.note("One file for an outsider, with alarms, work orders and owners.")
             with forms.form(submit):
                 _fields(offered)
                 forms.decision("Show what it discloses")
             waiting = elements.line(classes="stack close")
         result = elements.line(classes="stack")
+
+
+def _alarm_fields(alarms: Sequence[str]) -> None:
+    elements.note("Who had it during an alarm: with the rule, the readings and the hand-overs.")
+    forms.select("Alarm", "alarm", {each: path_name(each) for each in alarms}, alarms[0])
+    with elements.details("Choose its period yourself", "stack"):
+        zone = viewer_zone.name()
+        elements.field(f"Beginning, {zone}", "since", "", "datetime-local")
+        elements.field(f"End, {zone}", "until", "", "datetime-local")
+    forms.decision("Show who had it")
 
 
 def _fields(offered: dict[str, str]) -> None:
@@ -117,7 +140,12 @@ def _time_us(text: str) -> int | None:
 
 
 def _disclosure(window: Dialog, case: Case) -> None:
-    window.heading("This file discloses", "name")
+    if answer := case.proof.proven.claim.facts.get("answer"):
+        window.heading("Its reader will first see", "name")
+        Tag("p", text=answer)
+        Tag("h2", "name", "This file discloses")
+    else:
+        window.heading("This file discloses", "name")
     _sentences(case.notes.discloses)
     for title, sentences in (
         ("Chosen for you", case.notes.choices),

@@ -2,7 +2,10 @@
 
 import { isRuleVersion } from "../core/names.js";
 import type * as checked from "../verify/case-result.js";
+import { isReport } from "../verify/excursions/entries.js";
+import type { CustodyEntry } from "../verify/excursions/result.js";
 import { between } from "../wording/case.js";
+import { custodySentence } from "../wording/custody.js";
 import { describeEntry } from "../wording/entries.js";
 import { unitText } from "../wording/models.js";
 import { grouping, partPhrase, propertyPhrase, value } from "../wording/phrases.js";
@@ -27,7 +30,7 @@ export function ofCase(claim: checked.CheckedCase): OverTime {
       .sort(longestFirst),
   ];
   return {
-    timeline: entriesOf(claim),
+    timeline: [...entriesOf(claim), ...claim.custody.map((each) => ofCustody(claim.id, each))],
     series: [
       ...claim.privateSeries.flatMap(ofPrivate),
       ...seriesOf((id) => id === claim.id),
@@ -79,6 +82,20 @@ function entriesOf({ id, states, timeline }: checked.CheckedCase): Entry[] {
       remarks,
     };
   });
+}
+
+function ofCustody(twinId: string, entry: CustodyEntry): Entry {
+  const { observedAtUs, blockTimeUs, height, authors } = entry.origin;
+  return {
+    kind: "custody",
+    statedUs: isReport(entry) ? observedAtUs : entry.sinceUs,
+    recordedUs: blockTimeUs,
+    height,
+    name: "",
+    companies: companiesOf(authors),
+    text: custodySentence(twinId, entry).slice(0, -1), // the timeline ends it
+    remarks: [],
+  };
 }
 
 function ofTotals(totals: checked.CaseSeries, listed: readonly checked.SampleEntry[]): Series[] {

@@ -18,6 +18,7 @@ const NOUNS: Record<Entry["kind"], string> = {
   removal: "removed link",
   closing: "closing",
   transfer: "transfer",
+  custody: "hand-over",
   retirement: "retirement",
   correction: "correction",
   other: "other change",

@@ -2,7 +2,8 @@
  * The HTML verifier. This file has the data that its worker hands to its page.
  *
  * Then read `main.ts` (the form), `worker.ts` (the check), `course.ts` (from a claim to a timeline
- * and series), and `view.ts`, `timeline.ts` and `chart.ts`, which draw a report. `public.ts` is a
+ * and series), and `view.ts`, `timeline.ts` and `chart.ts`, which draw a report. `excursion.ts`
+ * and `trip.ts` do the same for the evidence of an alarm. `public.ts` is a
  * second program: the button Verify of a public product page. scripts/gen_verifier builds both.
  *
  * Every sentence in a report was written by `../wording`, so it has no control character, and a
@@ -32,6 +33,8 @@ export interface Report extends Omit<Description, "text">, OverTime {
   readonly signedBy: string;
   /** The twin that it is about, worded; empty if it is about none or several. */
   readonly subject: string;
+  /** The chart below the answer, if it is the evidence for an alarm. */
+  readonly trip: Trip | null;
   /** Whether it shows a request that the ledger rejected. */
   readonly hasRejection: boolean;
   /** Whether it has confirmations of an erasure, which are signed outside the ledger. */
@@ -73,6 +76,7 @@ export interface Entry {
     | "removal"
     | "closing"
     | "transfer"
+    | "custody"
     | "retirement"
     | "correction"
     | "other";
@@ -103,6 +107,23 @@ export interface Mark {
   readonly min: number;
   readonly max: number;
   readonly mean: number;
+}
+
+export type Point = readonly [timeMs: number, value: number];
+
+/** The readings around an alarm's excursions, and who had the twin. */
+export interface Trip {
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** In the order of their times. */
+  readonly readings: readonly Point[];
+  /** The same before all corrections; empty if there were none. */
+  readonly asRecorded: readonly Point[];
+  readonly limits: readonly (readonly [value: number, words: string])[];
+  /** `held` is the leg's part of the excursions; empty if it has none. */
+  readonly legs: readonly { fromMs: number; toMs: number; custodian: string; held: string }[];
+  readonly excursions: readonly (readonly [fromMs: number, toMs: number])[];
+  readonly caption: string;
 }
 
 /** Returns the time by which an entry is sorted and drawn. */

@@ -16,11 +16,19 @@ const LABELS: Record<Entry["kind"], string> = {
   removal: "Link removed",
   closing: "Alarms closed",
   transfer: "New owner",
+  custody: "Custody",
   retirement: "Retired",
   correction: "Correction",
   other: "Change",
 };
-const FLAGGED: readonly Entry["kind"][] = ["alarm", "sample", "value", "transfer", "retirement"];
+const FLAGGED: readonly Entry["kind"][] = [
+  "alarm",
+  "sample",
+  "value",
+  "transfer",
+  "custody",
+  "retirement",
+];
 const SHORT = 6;
 /** With more entries than these, ordinary changes are listed only on request. */
 const ALL_LISTED_MAX = 3;

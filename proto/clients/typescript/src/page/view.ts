@@ -3,8 +3,9 @@
 import { grouped } from "../wording/formats.js";
 import { chart } from "./chart.js";
 import { bullets, html, sentence } from "./dom.js";
-import type { Refusal, Report, Verdict } from "./report.js";
+import type { Refusal, Report, Trip, Verdict } from "./report.js";
 import { isShort, numbered, timeline } from "./timeline.js";
+import { tripChart } from "./trip.js";
 
 const LINES_AT_ONCE = 500;
 const WORDS = [
@@ -31,7 +32,9 @@ function proven(report: Report): HTMLElement[] {
   const overview = html(
     "section",
     { id: "overview", class: "sheet" },
-    html("div", { id: "headline" }, html("h2", {}, "What the file proves"), headline),
+    report.trip
+      ? html("h2", {}, "What this rests on")
+      : html("div", { id: "headline" }, html("h2", {}, "What the file proves"), headline),
     html("div", { id: "sentences" }, ...others),
   );
   // The command's option is a field here.
@@ -46,6 +49,7 @@ function proven(report: Report): HTMLElement[] {
   const columns = () =>
     [[overview, ...rest], course].map((each) => html("div", { class: "column" }, ...each));
   return [
+    ...(report.trip ? [answer(report.overview[0] ?? "", report.trip)] : []),
     ...(course.length > 0
       ? [html("div", { class: "columns" }, ...columns())]
       : [overview, ...rest]),
@@ -54,6 +58,17 @@ function proven(report: Report): HTMLElement[] {
       : [folded("statement", "The full statement", report.summary, paragraph)]),
     folded("details", "Technical details", report.details, (line) => html("p", {}, line)),
   ];
+}
+
+/** Each sentence has a line of its own, so that the one which names a company stands out. */
+function answer(text: string, trip: Trip): HTMLElement {
+  const lines = text.split(/(?<=\. )/).map((each) => html("span", {}, ...sentence(each)));
+  return html(
+    "section",
+    { id: "answer", class: "sheet" },
+    html("p", {}, ...lines),
+    tripChart(trip),
+  );
 }
 
 function overTime({ timeline: entries, series, omissions }: Report): HTMLElement[] {

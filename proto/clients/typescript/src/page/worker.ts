@@ -10,6 +10,7 @@ import { legible } from "../wording/formats.js";
 import { isRejection } from "../wording/overviews.js";
 import { name } from "../wording/phrases.js";
 import { courseOf } from "./course.js";
+import { tripOf } from "./excursion.js";
 import { type Request, signedBy, subjectOf, type Verdict } from "./report.js";
 
 /** A browser holds the whole file in memory. The command reads it in pieces. */
@@ -62,6 +63,7 @@ async function judge(request: Request): Promise<Verdict> {
       kind: "proven",
       ...description,
       ...course,
+      trip: proven.claim.kind === "excursion" ? tripOf(proven.claim) : null,
       signedBy: signedBy(proven),
       subject: verified.kind === "erasure" ? name(verified.id) : subjectOf(proven),
       isErasure: verified.kind === "erasure",

@@ -8,7 +8,19 @@
 import { startsWith } from "../core/bytes.js";
 import { type CanonicalMap, type CanonicalValue, decodeFirst } from "../core/canonical.js";
 import { errorsAs, fail } from "../core/errors.js";
-import { bytes, int, list, nullable, orElse, record, type Shape, str, time } from "./shapes.js";
+import {
+  bool,
+  bytes,
+  float,
+  int,
+  list,
+  nullable,
+  orElse,
+  record,
+  type Shape,
+  str,
+  time,
+} from "./shapes.js";
 
 /** The most bytes that any proof file has. */
 export const MAX_BYTES = 16 << 20;
@@ -68,6 +80,16 @@ const series = record(
   "withheld",
 );
 
+const states = list(record("BlockState", { block, twins: list(part), values: list(value) }));
+const blocks = list(record("BlockReceipts", { block, receipts: list(receipt) }));
+const stated = record("StatedEpisode", {
+  startUs: int,
+  untilUs: int,
+  isOpen: bool,
+  peak: nullable(float),
+  asRecorded: bool,
+});
+
 const CLAIMS = {
   head: record("HeadClaim", { block, consortium: bytes }),
   twin: record("TwinClaim", { id: str, twin, leaves: list(leaf) }),
@@ -97,15 +119,25 @@ const CLAIMS = {
   transactions: record("TransactionsClaim", {
     blocks: list(record("BlockOutcomes", { block, transactions: list(outcome) })),
   }),
-  case: record(
-    "CaseClaim",
+  case: record("CaseClaim", { id: str, states, blocks, private: optional(series) }, "private"),
+  excursion: record(
+    "ExcursionClaim",
     {
       id: str,
-      states: list(record("BlockState", { block, twins: list(part), values: list(value) })),
-      blocks: list(record("BlockReceipts", { block, receipts: list(receipt) })),
+      alarm: str,
+      rule: str,
+      series: str,
+      fromUs: int,
+      toUs: int,
+      readings: bytes,
+      public: bytes,
+      states,
+      blocks,
       private: optional(series),
+      stated: optional(stated),
     },
     "private",
+    "stated",
   ),
   series,
   false_seal: record("FalseSealClaim", { state, day: int, key: int, proof: day }),

@@ -7,6 +7,8 @@
 
 import type { CanonicalValue } from "../core/canonical.js";
 import type { Operation } from "../v1/operation_pb.js";
+import type { Clause } from "./excursions/clause.js";
+import type { CustodyEntry } from "./excursions/result.js";
 import type {
   BlockHeader,
   Correction,
@@ -35,6 +37,10 @@ export interface CheckedCase {
   readonly series: readonly CaseSeries[];
   /** Those of the twin `id`, by name. */
   readonly privateSeries: readonly CheckedSeries[];
+  /** Consecutive hand-overs and reports of the twin `id`. */
+  readonly custody: readonly CustodyEntry[];
+  /** The versions of rules that raised its alarms, if the file has their additions. */
+  readonly clauses: ReadonlyMap<string, Clause>;
   /** The ids of the models whose definitions are in the file. */
   readonly models: readonly string[];
   /** Their display names by id; empty if a model has none. */

@@ -20,6 +20,14 @@ export { type Claim, MAX_BYTES } from "./bundle.js";
 export type * from "./case-result.js";
 export { checkClaim } from "./claims/checks.js";
 export { checkSamples, type Sample } from "./claims/totals.js";
+export type {
+  CheckedExcursion,
+  CustodyEntry,
+  Episode,
+  Figures,
+  Leg,
+  Share,
+} from "./excursions/result.js";
 export { type VerifyOptions, verifyFile } from "./files.js";
 export { checkBareClaim, type Followed, follow, truncation } from "./light-client.js";
 export type * from "./result.js";

@@ -10,6 +10,7 @@ import type { Operation } from "../v1/operation_pb.js";
 import type { TransactionBody } from "../v1/transaction_pb.js";
 import type { Claim, ValueProof } from "./bundle.js";
 import type { CheckedCase } from "./case-result.js";
+import type { CheckedExcursion } from "./excursions/result.js";
 import type { Limits } from "./chain/consortium.js";
 import type { CheckedFalseSeal, CheckedSeries } from "./series/result.js";
 
@@ -98,6 +99,7 @@ export type CheckedClaim =
   | CheckedParts
   | CheckedTransactions
   | CheckedCase
+  | CheckedExcursion
   | CheckedSeries
   | CheckedFalseSeal;
 

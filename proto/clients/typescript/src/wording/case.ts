@@ -9,6 +9,8 @@ import type {
   TimelineEntry,
 } from "../verify/case-result.js";
 import type { BlockHeader, TwinRecord } from "../verify/result.js";
+import { clausePhrase } from "./clauses.js";
+import { custodySentence, ENTRY_NOUNS } from "./custody.js";
 import { describeDisclosure } from "./disclosure.js";
 import { describeEntry, isPrompt, timelineSummary } from "./entries.js";
 import { moment, rounded } from "./formats.js";
@@ -16,6 +18,7 @@ import { byKind, present } from "./leaves.js";
 import { linkSentence, linksAtAGlance, quantity, relatedSentences, twinPhrase } from "./links.js";
 import { unitText } from "./models.js";
 import {
+  firstOf,
   name,
   names,
   ONLY_PUBLIC,
@@ -45,6 +48,8 @@ export function* caseSummary(claim: CheckedCase): Generator<string> {
     headline(claim, entries),
     ...timelineSummary(entries),
     ...linksAtAGlance(claim),
+    ...firstOf(clauses(claim), "clause"),
+    ...firstOf(custody(claim), ...ENTRY_NOUNS),
     ...claim.privateSeries.map((each) => [mainSentence(each), ...sourceSentences(each)].join(" ")),
   ];
   const changed = courses.filter(hasChanged);
@@ -76,6 +81,8 @@ export function* caseSummary(claim: CheckedCase): Generator<string> {
 /** Yields everything that the file shows, and then what it discloses. */
 export function* caseStatements(claim: CheckedCase): Generator<string> {
   yield* claim.timeline.map((entry) => `${describeEntry(entry).sentence} Block ${entry.height}.`);
+  yield* clauses(claim);
+  yield* custody(claim);
   yield* claim.links.map(linkSentence);
   yield* claim.values.flatMap((course) => course.points.map((point) => `${held(course, point)}.`));
   yield* claim.series.map((each) => seriesSentence(each, claim));
@@ -90,6 +97,14 @@ export function* caseStatements(claim: CheckedCase): Generator<string> {
     }
   }
   yield* describeDisclosure(claim).map((each) => `Disclosed: ${each}`);
+}
+
+function clauses(claim: CheckedCase): string[] {
+  return [...claim.clauses].map(([rule, it]) => `The clause: ${name(rule)} ${clausePhrase(it)}.`);
+}
+
+function custody(claim: CheckedCase): string[] {
+  return claim.custody.map((each) => custodySentence(claim.id, each));
 }
 
 /** Yields what a reader might wrongly take a case to prove. */

@@ -22,7 +22,7 @@ import { summarize } from "./summaries.js";
  * ledger: in a web page, insert it as text and never as HTML.
  */
 export interface Description {
-  /** False if a private series has a gap or a disputed seal. It is then proven only in part. */
+  /** False for a private series with a gap or a disputed seal, and for stated figures. */
   readonly isComplete: boolean;
   /** The claim in half a page at most. It is the very array `summary`, if that is so short. */
   readonly overview: readonly string[];
@@ -111,7 +111,7 @@ export function describeFailure(failure: LedgerError): FailureDescription {
 
 function hasNoGap({ claim }: Proven): boolean {
   if (claim.kind === "case") return claim.privateSeries.every((each) => each.complete);
-  return claim.kind !== "series" || claim.complete;
+  return (claim.kind !== "series" && claim.kind !== "excursion") || claim.complete;
 }
 
 function section(title: string, lines: readonly string[]): string {

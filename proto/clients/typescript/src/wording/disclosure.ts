@@ -18,6 +18,7 @@ import { BatchSchema } from "../v1/telemetry_pb.js";
 import { ValueSchema } from "../v1/value_pb.js";
 import type { Applied, CheckedCase } from "../verify/case-result.js";
 import type { ProvenTotals } from "../verify/result.js";
+import { ENTRY_NOUNS } from "./custody.js";
 import { grouped, moment } from "./formats.js";
 import { listing, name, partPhrase, plural, some } from "./phrases.js";
 import { disclosureSentence } from "./series.js";
@@ -68,6 +69,9 @@ function* sentences(claim: CheckedCase): Generator<string> {
   }
   yield* claim.series.map(totalsSentence);
   yield* claim.privateSeries.map(disclosureSentence);
+  if (claim.custody.length) {
+    yield `${plural(claim.custody.length, ...ENTRY_NOUNS)}, with signers, notes and reservations.`;
+  }
   if (claim.operations.length) yield* operationSentences(claim.operations, keys);
   const known = new Set([...twins, ...records.map(({ twin }) => twin.model)]);
   const contents = distinct(claim.operations.flatMap((it) => [...contentsOf(it.operation, known)]));

@@ -9,6 +9,7 @@ import type {
 } from "../verify/result.js";
 import type { CheckedSeries } from "../verify/series/result.js";
 import { caseLimits } from "./case.js";
+import { excursionLimits } from "./excursion.js";
 import { names, plural } from "./phrases.js";
 import { isPruned } from "./summaries.js";
 import { beginsFiring } from "./transactions.js";
@@ -88,6 +89,10 @@ function ofClaim(claim: CheckedClaim, isFileChecked: boolean): Iterable<string> 
         ...claim.privateSeries.flatMap((each) => [...ofSeries(each)]),
         TRUTH,
       ]);
+    case "excursion": {
+      const series = claim.readings.private;
+      return new Set([...excursionLimits(claim), ...(series ? ofSeries(series) : []), TRUTH]);
+    }
     case "series":
       return ofSeries(claim);
     case "false_seal":

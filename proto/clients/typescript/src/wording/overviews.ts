@@ -86,7 +86,7 @@ const KINDS = new Map<Operation["kind"]["case"], readonly [one: string, many: st
 /** Returns half a page on a claim, given its summary, whose characters are legible. */
 export function overviewOf(summary: readonly string[], claim: CheckedClaim): readonly string[] {
   // A case's summary is written to be short, and none of it may be left out.
-  if (claim.kind === "case" || fits(summary)) return summary;
+  if (claim.kind === "case" || claim.kind === "excursion" || fits(summary)) return summary;
   const [main = "", signed = "", third = ""] = summary;
   const opening = [shortened(main, MAIN_MAX), signed];
   if (claim.kind !== "history" && claim.kind !== "parts") return excerpt(opening, summary);

@@ -17,6 +17,8 @@ const REASON_MAX = 1_000;
 /** Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence. */
 const TEXT_CHARACTERS_MAX = 80;
 const ITEMS_MAX = 8;
+const SENTENCES_MAX = 6;
+const SENTENCE_MAX = 600;
 const CONTENT_KINDS = new Map([
   ["reported", "private"],
   ["desired", "private desired"],
@@ -114,10 +116,23 @@ export function withThe(noun: string, content: CanonicalValue): string {
   return content === null ? "" : ` with the ${noun} ${value(content)}`;
 }
 
-/** Returns `giving the reason "..."`. One that the ledger allows is quoted whole. */
+/** Returns `giving the reason "..."`. */
 export function forReason(reason: string): string {
-  const quote = [...reason].length <= REASON_MAX ? legibleQuote(reason) : value(reason);
-  return `giving the reason ${quote}`;
+  return `giving the reason ${wholeText(reason)}`;
+}
+
+/** Returns a reason or a note in quotes. One that the ledger allows is quoted whole. */
+export function wholeText(content: string): string {
+  return [...content].length <= REASON_MAX ? legibleQuote(content) : value(content);
+}
+
+/** Returns the first sentences that are not too long, and one that counts the rest. */
+export function firstOf(sentences: readonly string[], one: string, many = `${one}s`): string[] {
+  const listed = sentences.filter((each) => each.length <= SENTENCE_MAX).slice(0, SENTENCES_MAX);
+  const rest = sentences.length - listed.length;
+  return rest
+    ? [...listed, `The details have ${plural(rest, `more ${one}`, `more ${many}`)}.`]
+    : listed;
 }
 
 /** Returns `pump-7's flow`. */

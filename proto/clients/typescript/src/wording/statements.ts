@@ -19,6 +19,7 @@ import type {
 } from "../verify/result.js";
 import { countedTotals } from "../verify/series/result.js";
 import { caseStatements } from "./case.js";
+import { excursionStatements } from "./excursion.js";
 import { timeText } from "./formats.js";
 import { jsonText, object, operationJson, valueJson } from "./json.js";
 import { byKind, countLeaves, leafLine } from "./leaves.js";
@@ -88,6 +89,8 @@ function claimStatements(claim: CheckedClaim): string[] {
       });
     case "case":
       return [...caseStatements(claim)];
+    case "excursion":
+      return [...excursionStatements(claim)];
     case "series": {
       const gaps = claim.gaps.length ? plural(claim.gaps.length, "gap") : "no gap";
       return [

@@ -28,6 +28,7 @@ import type {
 import { approvalSentences } from "./approvals.js";
 import { caseSummary } from "./case.js";
 import { erasureSentences } from "./erasures.js";
+import { excursionSummary } from "./excursion.js";
 import { moment } from "./formats.js";
 import { absent, byKind, countLeaves, originSentence, present } from "./leaves.js";
 import { modelSentences } from "./models.js";
@@ -96,6 +97,8 @@ function claimSentences(claim: CheckedClaim, checkedFile: CheckedFile): Iterable
       return transactions(claim);
     case "case":
       return caseSummary(claim);
+    case "excursion":
+      return excursionSummary(claim);
     case "series":
       return seriesSentences(claim);
     case "false_seal":

@@ -9,7 +9,7 @@ export function* totalsSentences(totals: ProvenTotals, header: BlockHeader): Gen
   yield* correctionSentences(totals);
 }
 
-export function* correctionSentences(totals: ProvenTotals): Generator<string> {
+export function* correctionSentences(totals: Pick<ProvenTotals, "corrections">): Generator<string> {
   for (const correction of totals.corrections) {
     const { blockTimeUs, authors } = correction.origin;
     yield `On ${moment(blockTimeUs)} ${names(authors)} ${correctionPhrase(correction)}.`;

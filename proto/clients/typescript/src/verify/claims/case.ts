@@ -9,10 +9,13 @@
 import { compare, equal, natural, startsWith, toHex, utf8 } from "../../core/bytes.js";
 import { errorsAs, fail } from "../../core/errors.js";
 import { HASH_SIZE, transactionId } from "../../core/hashes.js";
+import { memberOf } from "../../core/names.js";
 import { quoted } from "../../core/untrusted.js";
 import type { ClaimOf, ReceiptProof, ValueProof } from "../bundle.js";
 import type { Applied, CaseState, CheckedCase, Course, Point } from "../case-result.js";
 import { checkIncluded } from "../chain/trust.js";
+import { type Clause, clauseOf } from "../excursions/clause.js";
+import { ENTRIES, runOfEntries } from "../excursions/entries.js";
 import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../result.js";
 import { type CheckedSeries, countedTotals } from "../series/result.js";
 import { checkSeries } from "../series/series.js";
@@ -23,7 +26,7 @@ import { timelineAndLinks } from "./timeline.js";
 import { seriesOfKey, totalsIn } from "./totals.js";
 import { checkEffects, checkSignatures, decodeReceipt, effectIds } from "./transactions.js";
 
-const STATES_MAX = 100;
+export const STATES_MAX = 100;
 const MODELS_MAX = 100;
 
 type WithHeader<T> = T & { readonly header: BlockHeader };
@@ -42,6 +45,7 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
     twins: twins.map((part) => checkPart(header, part)),
   }));
   const [meanings, totals] = errorsAs("PROOF_STATE", () => checkRecords(last));
+  const custody = errorsAs("PROOF_STATE", () => runOfEntries(claim.id, last.values).entries);
   const privateSeries = checkPrivate(claim, head);
   headers.push(...privateSeries.map((each) => each.header));
   const checked = errorsAs("PROOF_TRANSACTION", () => {
@@ -62,6 +66,8 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
       values: coursesOf(states, meanings),
       series,
       privateSeries,
+      custody,
+      clauses: clausesOf(operations),
       models: meanings.ids,
       modelLabels: meanings.labels,
       ...timelineAndLinks(claim.id, operations, states, series),
@@ -78,6 +84,24 @@ function checkPrivate(claim: ClaimOf<"case">, head: Checkpoint): CheckedSeries[]
   if (all.some(({ id }) => id !== claim.id))
     fail("PROOF_STATE", "it has a private series of another twin");
   return all;
+}
+
+/** Returns each added version of a rule that has raised one of the alarms. */
+function clausesOf(operations: readonly Applied[]): Map<string, Clause> {
+  const raisers = new Set(
+    operations.flatMap((it) => (it.operation.kind.case === "raiseEvent" ? it.authors : [])),
+  );
+  const clauses = new Map<string, Clause>();
+  for (const {
+    operation,
+    authors: [author = ""],
+  } of operations) {
+    const added = operation.kind.case === "addRule" ? operation.kind.value : undefined;
+    const version = `${memberOf(author)}/${added?.definition?.name}@${added?.version}`;
+    const kind = added?.definition?.kind;
+    if (kind?.case === "when" && raisers.has(version)) clauses.set(version, clauseOf(kind.value));
+  }
+  return clauses;
 }
 
 /** Returns the last state. */
@@ -111,7 +135,9 @@ function checkRecords({ header, values }: State): [Meanings, ProvenTotals[]] {
       const key = sortKey(series.twinId, series.series);
       if (!bySeries.get(key)?.push(each)) bySeries.set(key, [each]);
     } else if (startsWith(each.key, "model/") && each.value) ofModels.push(each);
-    else fail("PROOF_STATE", `${quoted(each.key)} has no part in a case`);
+    else if (!startsWith(each.key, ENTRIES)) {
+      fail("PROOF_STATE", `${quoted(each.key)} has no part in a case`);
+    }
   }
   if (ofModels.length > MODELS_MAX) fail("PROOF_STATE", `a case has at most ${MODELS_MAX} models`);
   const models = modelsIn(ofModels) ?? [];
@@ -191,12 +217,17 @@ function isSameOrigin(one: Origin, other: Origin | undefined): boolean {
   );
 }
 
-function checkBlock({ header, receipts }: Block) {
+/** Checks that receipts are in their block, and in its order. */
+export function checkReceipts(header: BlockHeader, receipts: readonly ReceiptProof[]): void {
   for (const { receipt, path, sides } of receipts) {
     verifyInBlock(header.receiptsRoot, receipt, decodePath(path), sides);
   }
   const positions = receipts.map(({ sides, path }) => positionOf(sides, path.length / HASH_SIZE));
   checkOrder(positions, natural, "PROOF_TRANSACTION");
+}
+
+function checkBlock({ header, receipts }: Block) {
+  checkReceipts(header, receipts);
   return receipts.map((proof) => {
     const receipt = decodeReceipt(proof.receipt);
     return { receipt, operations: [...checkDisclosed(header, receipt, proof)] };
@@ -204,7 +235,7 @@ function checkBlock({ header, receipts }: Block) {
 }
 
 /** Yields the disclosed operations of a receipt whose inclusion was checked. */
-function* checkDisclosed(
+export function* checkDisclosed(
   header: BlockHeader,
   receipt: Receipt,
   { transaction, effects }: ReceiptProof,

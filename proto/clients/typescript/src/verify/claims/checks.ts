@@ -11,6 +11,7 @@ import { errorsAs, fail } from "../../core/errors.js";
 import { domainHash, HASH_SIZE, transactionId, treeHash, ZERO_HASH } from "../../core/hashes.js";
 import type { Claim, ClaimOf, DisclosedLeaf, TwinProof } from "../bundle.js";
 import { checkIncluded, readConsortium } from "../chain/trust.js";
+import { checkExcursion } from "../excursions/checking.js";
 import type { CheckedClaim, Checkpoint, Transaction, TwinRecord, Update } from "../result.js";
 import { checkFalseSeal } from "../series/false-seal.js";
 import { checkSeries } from "../series/series.js";
@@ -167,6 +168,7 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
     },
 
     case: checkCase,
+    excursion: checkExcursion,
     series: checkSeries,
     false_seal: checkFalseSeal,
   };

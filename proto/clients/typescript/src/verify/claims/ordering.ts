@@ -7,16 +7,23 @@
  */
 
 import { natural } from "../../core/bytes.js";
+import { isRuleVersion } from "../../core/names.js";
 import type { Dated, Ordering } from "../case-result.js";
 
 /** Returns entries that are sorted by date, each with how its date fits the order of recording. */
-export function ordered<T extends Dated>(timeline: readonly T[]): (T & Ordering)[] {
+export function ordered<T extends Dated & { readonly authors?: readonly string[] }>(
+  timeline: readonly T[],
+): (T & Ordering)[] {
   const late = lateOnes(timeline);
+  // A logger may be read on arrival, so no rule is late for following a creation or a sale.
+  const isExcuse = ({ kind }: T) => kind === "creation" || kind === "transfer";
+  const unexcused = lateOnes(timeline.filter((it) => !isExcuse(it)));
+  const isOfRule = (it: T) => !isExcuse(it) && it.authors?.some(isRuleVersion);
   const consequences = consequencesOf(timeline);
   const lastUs = timeline.at(-1)?.timeUs ?? 0n;
   return timeline.map((entry) => ({
     ...entry,
-    laterThan: late.get(entry) ?? null,
+    laterThan: (isOfRule(entry) ? unexcused : late).get(entry) ?? null,
     recordedFirst: entry.kind === "alarm" && !late.has(entry) && entry.timeUs < lastUs,
     afterAlarms: consequences.get(entry) ?? [],
   }));

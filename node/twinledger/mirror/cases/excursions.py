@@ -1,0 +1,340 @@
+"""Builds the evidence for an alarm. A verifier needs all of it, so nothing is cut for size."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, Final
+
+from sqlalchemy import Row, func, select
+
+from twinledger.client import Proof
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.mirror.cases import readable
+from twinledger.mirror.cases.draft import Draft, Piece
+from twinledger.mirror.cases.finding import SHORTER, find, scan
+from twinledger.mirror.cases.private_series import AskNode
+from twinledger.mirror.cases.request import Case, CaseNotes
+from twinledger.mirror.cases.scope import Scope, event_time
+from twinledger.mirror.episodes.lookups import height_at
+from twinledger.mirror.past.progress import OnProgress
+from twinledger.mirror.past.prover import Prover
+from twinledger.mirror.proofs.proving import proof_rights, series_attempt
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql.old_samples import Need
+from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.proofs.claims import ExcursionClaim, StatedEpisode
+from twinledger.proofs.excursions.clause import Clause
+from twinledger.proofs.excursions.entries import ENTRIES_MAX
+from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
+from twinledger.proofs.series.scope import Scope as Hours
+from twinledger.twins.custody import custody_key, entry_key
+from twinledger.twins.rules.binding import followed_key
+from twinledger.twins.rules.deciding import leaf_keys
+from twinledger.twins.rules.records import (
+    acceptance_key,
+    rule_key,
+    split_version_name,
+    version_key,
+)
+from twinledger.twins.series.corrections import correction_key
+from twinledger.twins.series.range_totals import PERIODS_MAX
+from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
+
+_RECORDINGS_MAX: Final = 6
+"""Each costs a state, so of more only those at the excursion's ends get their authors."""
+_SALES_MAX: Final = 40
+_RECEIPT_BYTES_MAX: Final = 20_000
+
+
+def excursion_case(scope: Scope, prover: Prover, progress: OnProgress, ask: AskNode | None) -> Case:
+    """Returns the verified evidence for the alarm of a request."""
+    progress("Finding the excursion", 0, 0)
+    building = _Building(scope, prover)
+    progress("Choosing the evidence", 0, 0)
+    building.add_readings(ask)
+    building.add_clause()
+    building.add_custody()
+    progress("Verifying the file", 0, 0)
+    proof = building.computed() or building.stated()
+    discloses = tuple(proof.proven.claim.facts["discloses"])
+    notes = CaseNotes(discloses, tuple(scope.choices), tuple(scope.left_out))
+    return Case(scope.twin_id, proof, notes)
+
+
+class _Building:
+    """The claim while it grows."""
+
+    def __init__(self, scope: Scope, prover: Prover) -> None:
+        self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
+        self._draft = Draft(prover.builder, proof_rights(scope.view), MAX_BYTES)
+        self._found = found = find(scope)
+        self._period = found.from_us, found.to_us
+        self._clause = Clause(found.inputs.condition.rule)
+        self._layers = [
+            scan(self._view, found.inputs, *self._period, as_recorded=it) for it in (False, True)
+        ]
+        self._series = self._main_series()
+        self._readings: list[Reading] = []
+        self._hours: dict[int, PeriodRecord] = {}
+        self._public, self._first_heights = b"", list[int]()
+        self._add_state(scope.newest)
+
+    def _main_series(self) -> str:
+        """Returns the series that has the peak, or else another one that the clause reads."""
+        own = [SERIES_PREFIX + it for it in self._clause.series]
+        own.sort(key=lambda it: it != self._found.inputs.condition.peak_path)
+        known = readable.readable_keys(self._view, [self._id])
+        keys = [key for path in own for key in leaf_keys(path) if key in known]
+        return [*keys, *own, SERIES_PREFIX][0].removeprefix(SERIES_PREFIX)
+
+    @property
+    def _start_us(self) -> int:
+        """The time at which the clause must have bound the twin, as a verifier chooses it."""
+        duration_us = 0 if self._clause.in_total else self._clause.duration_us
+        episodes = (it for layer in reversed(self._layers) for it in layer.episodes)
+        starts_us = [it.start_us for it in episodes if it.held_us >= duration_us]
+        return max([*starts_us, *self._times_us(), self._period[0]][0], self._period[0])
+
+    def _times_us(self) -> list[int]:
+        return [us for us in self._layers[0].times_us if us >= self._period[0]]
+
+    def _add_state(self, height: int, *keys: str) -> None:
+        self._draft.insist(self._draft.twin(height, self._id, keys))
+
+    def _update(self, version: int) -> Row[Any] | None:
+        row = readable.transaction(self._view, self._id, version)
+        return row if row is not None and row.height <= self._scope.newest else None
+
+    def _receipt(self, update: Row[Any]) -> Piece:
+        """Returns an update's receipt without its transaction; nothing if that is hidden."""
+        piece = self._draft.operation(update.height, update.transaction_index, update.signed, b"")
+        return {slot: it for slot, it in (piece or {}).items() if slot.kind != "transaction"}
+
+    # The readings.
+
+    def add_readings(self, ask: AskNode | None) -> None:
+        """Adds all samples of the period, with their corrections and some of their recordings."""
+        if not self._series:
+            return
+        draft, newest, key = self._draft, self._scope.newest, SERIES_PREFIX + self._series
+        keys = [*self._periods()]
+        draft.insist(totals := draft.values(newest, [it.encode() for it in keys]))
+        records = {slot.key: it.value for slot, it in totals.items() if slot.kind == "value"}
+        for each in keys:
+            if raw := records[each.encode()]:
+                self._hours[each.period.from_us] = hour = PeriodRecord.decode(raw)
+                revisions = range(1, hour.revisions + 1)
+                draft.insist(draft.values(newest, [correction_key(each, it) for it in revisions]))
+        if (
+            max(sum(it.samples for it in self._hours.values()), len(self._times_us()))
+            > READINGS_MAX
+        ):
+            raise _too_large(f"over {READINGS_MAX:,} readings")
+        self._readings = self._samples()
+        if key in readable.private_series_keys(self._view, self._id):
+            self._add_private(ask)
+        else:
+            self._public, piece = draft.is_public(newest, self._id, self._series)
+            draft.insist(piece)
+        if any(self._touches_an_end()):  # the record says whether there are readings beyond it
+            self._add_state(newest, key)
+        self._add_recordings()
+
+    def _periods(self) -> Iterator[TotalsKey]:
+        """Yields each hour that has samples, and between them the longest empty periods."""
+        time_us, to_us = self._period
+        for _ in range(PERIODS_MAX):
+            *longer, key = (TotalsKey(self._id, self._series, it) for it in periods_at(time_us))
+            whole = (
+                it for it in longer if it.period.from_us == time_us and it.period.to_us <= to_us
+            )
+            yield (
+                key := next((it for it in whole if not readable.has_totals(self._view, it)), key)
+            )
+            if (time_us := key.period.to_us) == to_us:
+                return
+        raise _too_large(f"over {PERIODS_MAX:,} hours")
+
+    def _samples(self) -> list[Reading]:
+        """Returns the public samples, hour by hour in the order of recording."""
+        (from_us, to_us), newest = self._period, self._scope.newest
+        of_series = readable.corrections(self._view, self._id, self._series).c
+        if self._view.scalar(select(func.max(of_series.height)).where(of_series.height > newest)):
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, "its newest correction is not yet certified")
+        need = Need(self._id, self._period, height=newest)
+        row = readable.samples(self._view, self._id, self._series, need).c
+        query = select(row.time_us, row.version, row.position, row.number, row.json).where(
+            row.time_us >= from_us, row.time_us < to_us, row.height <= newest, readable.counts(row)
+        )
+        rows = sorted(self._view.rows(query), key=lambda it: (it[0] // HOUR_US, it[1], it[2]))
+        if len(rows) < sum(it.samples for it in self._hours.values()):
+            detail = "this mirror lacks older blocks, and with them readings of the period"
+            raise LedgerError(Code.PRUNED, detail, next_step="Ask another member's mirror.")
+        return [(it.time_us, readable.value_in(it)) for it in rows]
+
+    def _add_private(self, ask: AskNode | None) -> None:
+        newest, hours = self._scope.newest, Hours(*self._period, "samples")
+        attempt = series_attempt(self._view, self._id, self._series, hours, newest)
+        if ask is None:
+            raise LedgerError(Code.BAD_REQUEST, "only a node can prove a private series")
+        proof = ask(attempt.question)
+        attempt.check(claim := proof.proven.disclosed)
+        self._draft.insist(self._draft.series(newest, self._series, claim))
+        bindings, start_us = proof.series.record.bindings if proof.series else (), self._start_us
+        own = [it.begun for it in bindings if it.from_us <= start_us <= it.to_us]
+        self._first_heights += sorted(own)[:1]
+
+    def _touches_an_end(self) -> Iterator[bool]:
+        from_us, to_us = self._period
+        for episodes, times_us in self._layers:
+            first_us = next((us for us in times_us if us >= from_us), to_us)
+            yield any(it.start_us <= first_us or it.to_us >= to_us for it in episodes)
+
+    def _add_recordings(self) -> None:
+        """Proves who recorded some readings, and when, without the readings that came along."""
+        hours, start_us = self._hours, self._start_us
+        versions = {it for hour in hours.values() for it in (hour.first_version, hour.last_version)}
+        first = hours.get(start_us - start_us % HOUR_US)
+        if len(versions) > _RECORDINGS_MAX:
+            episodes = self._layers[1].episodes or self._layers[0].episodes
+            times_us = [us for it in episodes[:1] for us in (it.peak_us or start_us, it.counted_us)]
+            own = filter(None, (hours.get(us - us % HOUR_US) for us in (start_us, *times_us)))
+            versions = {min(versions), *(it.first_version for it in own)}
+        for version in sorted(versions):
+            if (update := self._update(version)) is None:
+                continue
+            if first and version == first.first_version:
+                self._first_heights.append(update.height)
+            if (piece := self._receipt(update)) and self._draft.add(piece, _RECEIPT_BYTES_MAX):
+                self._add_state(update.height, SERIES_PREFIX + self._series)
+
+    # Who had the twin.
+
+    def add_custody(self) -> None:
+        """Adds the entries of the period, and the owners if it begins before the first."""
+        view, newest = self._view, self._scope.newest
+        numbers = readable.custody_between(view, self._id, *self._period)
+        if len(numbers) > ENTRIES_MAX:
+            raise _too_large(f"over {ENTRIES_MAX:,} hand-overs")
+        entries = [readable.custody_entry(view, self._id, it) for it in numbers]
+        keys = [entry_key(self._id, it) for it in numbers]
+        self._draft.insist(self._draft.values(newest, [custody_key(self._id)]))
+        self._draft.insist(self._draft.present(newest, keys))
+        first = entries[0] if entries and entries[0].origin.height <= newest else None
+        if first is None:
+            self._add_owners(self._period[1], newest + 1)
+        elif first.since_us > self._period[0]:
+            self._add_owners(min(first.since_us, self._period[1]), first.origin.height)
+
+    def _add_owners(self, until_us: int, end_height: int) -> None:
+        opening = min([height_at(self._view, self._period[0]), *self._draft.state_heights])
+        if (creation := self._update(1)) and creation.height > opening:
+            opening = creation.height
+            self._draft.insist(self._receipt(creation))
+        self._add_state(opening)
+        update = readable.updates(self._view, self._id)
+        query = select(update.c.version, event_time(update), update.c.block_time_us).where(
+            update.c.kind == EventKind.TWIN_TRANSFERRED.value,
+            update.c.height > opening,
+            update.c.height < end_height,
+        )
+        sales = self._view.rows(query.order_by(update.c.version).limit(_SALES_MAX + 1))
+        for count, (version, *times_us) in enumerate(sales):
+            if count == _SALES_MAX:
+                raise _too_large(f"over {_SALES_MAX} sales")
+            self._add_sale(version)
+            if min(times_us) >= until_us:
+                return
+
+    def _add_sale(self, version: int) -> None:
+        if (row := self._update(version)) is None:
+            detail = "this mirror lacks the block of a sale"
+            raise LedgerError(Code.PRUNED, detail, next_step="Ask another member's mirror.")
+        effect = Receipt.decode(row.receipt).events[row.operation_index].effect
+        piece = self._draft.operation(row.height, row.transaction_index, row.signed, effect)
+        if piece is None:
+            raise LedgerError(Code.ACCESS_DENIED, "the transaction of a sale is hidden from you")
+        self._draft.insist(piece)
+        self._add_state(row.height - 1)
+
+    # The clause.
+
+    def add_clause(self) -> None:
+        """Adds the version, and what bound the twin when the readings were taken and recorded."""
+        draft, newest = self._draft, self._scope.newest
+        rule = split_version_name(self._found.rule)[0]
+        draft.insist(draft.values(newest, [version_key(self._found.rule), rule_key(rule)]))
+        by_date = min(height_at(self._view, self._start_us) + 1, newest)
+        owners = readable.changes_of(self._view, self._id, readable.OWNER).c
+        for height in {*self._first_heights, by_date}:
+            query = select(owners.text).where(owners.written <= height)
+            if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
+                self._add_state(height)
+                keys = [rule_key(rule), acceptance_key(rule, owner), followed_key(self._id)]
+                draft.insist(draft.present(height, keys))
+
+    def computed(self) -> Proof | None:
+        """Returns the file from which a verifier computes what the mirror finds, if any."""
+        sources = self._found.inputs.sources
+        if not self._clause.is_simple or any(it.eras for it in sources):
+            return None
+        properties = [it.key for it in sources if not is_series(it.key)]
+        if not properties:
+            return self._prover.bundle(self._claim(self._draft))
+        draft = self._draft.copy()
+        for key in properties:
+            draft.insist(draft.twin(self._last_height_of(key), self._id, [key]))
+        try:
+            proof = self._prover.bundle(self._claim(draft))
+        except LedgerError as error:
+            if error.code is Code.PROOF_STATE:  # a property has changed, or is of no simple type
+                return None
+            raise
+        figures, times_us = proof.proven.claim.facts["figures"], self._times_us()
+        ends_us = {it["end_us"] for it in (*figures["excursions"], *figures["shorter"])} - {None}
+        found_us = {it.end_us for it in self._layers[0].episodes if it.to_us < self._period[1]}
+        is_same = not proof.proven.is_complete or ends_us == found_us - {*times_us[:1]}
+        return proof if is_same else None
+
+    def _last_height_of(self, key: str) -> int:
+        """Returns the last height with the value that a property had at the first reading."""
+        change = readable.changes_of(self._view, self._id, key).c
+        first_us = [*self._times_us(), self._period[1]][0]
+        version = self._view.scalar(
+            select(func.max(change.version)).where(change.time_us <= first_us)
+        )
+        version = version or self._view.scalar(select(func.min(change.version))) or 0
+        later = self._view.scalar(select(func.min(change.written)).where(change.version > version))
+        return self._scope.newest if later is None else min(later - 1, self._scope.newest)
+
+    def stated(self) -> Proof:
+        """Returns the file with the mirror's figures as the sender's word."""
+        (from_us, to_us), stated = self._period, []
+        for as_recorded, layer in zip((False, True), self._layers, strict=True):
+            for it in layer.episodes:
+                start_us, is_open = max(it.start_us, from_us), it.to_us >= to_us
+                until_us = max(min(it.moment_us, to_us), start_us) if is_open else it.counted_us
+                stated.append(StatedEpisode(start_us, until_us, is_open, it.peak, as_recorded))
+        if not stated:
+            detail = f"a verifier cannot evaluate {self._found.rule}, so it cannot prove no alarm"
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step="Ask for evidence of the period.")
+        for era in (it for source in self._found.inputs.sources for it in source.eras[1:][-1:]):
+            self._add_state(era.height - 1)  # it shows that the model has changed
+        self._scope.choices.append(
+            f"A verifier cannot evaluate {self._found.rule} for this period, so it will mark the"
+            " figures as your word."
+        )
+        return self._prover.bundle(replace(self._claim(self._draft), stated=tuple(stated)))
+
+    def _claim(self, draft: Draft) -> ExcursionClaim:
+        case = draft.claim(self._id)
+        about = (self._id, self._scope.request.alarm, self._found.rule, self._series, *self._period)
+        readings = encode_readings(self._readings)
+        return ExcursionClaim(
+            *about, readings, self._public, case.states, case.blocks, case.private
+        )
+
+
+def _too_large(what: str) -> LedgerError:
+    return LedgerError(Code.PROOF_TOO_LARGE, f"the period has {what}", next_step=SHORTER)

@@ -1,0 +1,178 @@
+"""Finds the clause and the period of the evidence for an alarm.
+
+The mirror's alarms only say where to look. The episodes are scanned anew from the readings, so the
+period is right even while the mirror is still checking them.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.alarms import access, queries
+from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
+from twinledger.mirror.cases.scope import Scope
+from twinledger.mirror.episodes import readings
+from twinledger.mirror.episodes.lookups import height_at
+from twinledger.mirror.episodes.pieces import END_US, Episode, State, episodes_of
+from twinledger.mirror.episodes.scanner import Scanner
+from twinledger.mirror.episodes.sources import Inputs, inputs_of
+from twinledger.mirror.episodes.terms import added_height, terms_of
+from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import suggestion
+from twinledger.proofs.excursions.readings import READINGS_MAX
+from twinledger.proofs.wording.phrases import moment, name, plural, some
+from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.rules.records import split_version_name, version_name
+from twinledger.twins.series.range_totals import check_range
+
+SHORTER: Final = "Name a shorter period with a beginning and an end."
+
+_REACH_US: Final = 31 * DAY_US
+"""Without a period, the file has the alarms of so long before the newest."""
+_MARGIN_US: Final = 30 * MINUTE_US
+"""The time on each side that shows the readings before and after an excursion."""
+_ALARMS_MAX: Final = 100
+
+
+class Scanned(NamedTuple):
+    """The episodes of a period, and the times of its readings and of the last two before it."""
+
+    episodes: list[Episode]
+    times_us: list[int]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A clause, all that it reads of the twin, and a period of whole hours."""
+
+    rule: str
+    inputs: Inputs
+    from_us: int
+    to_us: int
+
+
+def alarm_names(view: View, twin_id: str) -> list[str]:
+    """Returns the readable alarms that the rules of a twin raise or raised."""
+    twin = view.twin(twin_id)
+    versions = ((rule, it.version) for rule, terms in terms_of(view, twin).items() for it in terms)
+    names = {each for version in versions for each in condition_of(view, *version).names}
+    return sorted(it for it in names if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it}"))
+
+
+def find(scope: Scope) -> Finding:
+    """Chooses what the request leaves open, and notes that. Raises BAD_REQUEST or ACCESS_DENIED."""
+    view, request = scope.view, scope.request
+    if request.alarm not in (known := alarm_names(view, scope.twin_id)):
+        detail = f"no rule raises an alarm {excerpt(request.alarm)} on {scope.twin_id}"
+        advice = "For an alarm that a device or a person raised, ask for evidence of a period."
+        raise LedgerError(
+            Code.BAD_REQUEST, detail + suggestion(request.alarm, known), next_step=advice
+        )
+    alarms = [
+        it for it in _alarms(scope) if it.span[0] < scope.to_us and it.span[1] >= scope.from_us
+    ]
+    newest = max(alarms, key=lambda it: it.span[1], default=None)
+    rule = newest.rule if newest else _bound_version(scope)
+    version = split_version_name(rule)
+    inputs = inputs_of(
+        view, condition_of(view, *version), scope.twin_id, added_height(view, *version)
+    )
+    if not access.reads_inputs(view, scope.twin_id, inputs):
+        raise LedgerError(Code.ACCESS_DENIED, f"you may not read all that {rule} reads")
+    since_us = newest.span[1] - _REACH_US if newest and request.from_us is None else scope.from_us
+    own = [it for it in alarms if it.rule == rule and it.span[1] >= since_us]
+    if others := [it for it in alarms if it not in own]:
+        whose = some(sorted({name(it.rule) for it in others}))
+        scope.left_out.append(
+            f"{plural(len(others), 'earlier alarm')} of that name, by {whose}; the last is of"
+            f" {moment(max(it.time_us for it in others))}. Name a period to get those."
+        )
+    from_us, to_us = request.from_us, request.to_us
+    if from_us is None or to_us is None:
+        found = _around_excursions(scope, inputs, own, since_us)
+        from_us, to_us = (found[0] if from_us is None else from_us), (to_us or found[1])
+    period = max(from_us - from_us % HOUR_US, 0), to_us + -to_us % HOUR_US
+    check_range(*period)
+    if period != (request.from_us, request.to_us):
+        scope.choices.append(
+            f"The period has whole hours: from {moment(period[0])} to {moment(period[1])}."
+        )
+    return Finding(rule, inputs, *period)
+
+
+def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:
+    """Returns what the mirror finds in a period, up to the readings that one file can have."""
+    request = readings.Request(inputs, from_us, to_us, as_recorded)
+    ((loaded, end_us),) = readings.load(view, [request], READINGS_MAX)
+    scanner = Scanner(inputs.condition)
+    pieces, _ = scanner.scan(loaded, from_us, end_us, view.visibility.time_us, INT_MAX)
+    held = [it for it in episodes_of(inputs.condition, pieces) if it.state == State.HELD]
+    sampled = (it for it in loaded if is_series(it[1]) and it[3] and it[2] is not None)
+    return Scanned(held, [it[0] for it in sampled])
+
+
+class _Alarm(NamedTuple):
+    """An alarm, and a period that has its episodes with and without corrections."""
+
+    rule: str
+    time_us: int
+    span: tuple[int, int]
+
+
+def _alarms(scope: Scope) -> Iterator[_Alarm]:
+    for is_closed in (False, True):
+        where = AlarmFilter(closed=is_closed, twin_id=scope.twin_id, name=scope.request.alarm)
+        for it in queries.page(scope.view, where, limit=_ALARMS_MAX).items:
+            if it.rule and "@" in it.rule:
+                yield _Alarm(it.rule, it.time_us, _span(scope.view, it, it.rule))
+
+
+def _span(view: View, alarm: RaisedAlarm, rule: str) -> tuple[int, int]:
+    spells = [it for it in (alarm.episode, alarm.correction and alarm.correction.before) if it]
+    if not spells:  # only the ledger's event is known yet
+        duration_us = condition_of(view, *split_version_name(rule)).duration_us
+        return alarm.time_us - duration_us - DAY_US, alarm.time_us + 7 * DAY_US
+    ends_us = [it.start_us + it.held_us if it.end_us is None else it.end_us for it in spells]
+    return min(it.start_us for it in spells), max(ends_us)
+
+
+def _bound_version(scope: Scope) -> str:
+    """Returns the last version that raises the alarm and bound the twin by the period's end."""
+    view = scope.view
+    terms = sorted(
+        (it.since, rule, it.version)
+        for rule, own in terms_of(view, view.twin(scope.twin_id)).items()
+        for it in own
+        if scope.request.alarm in condition_of(view, rule, it.version).names
+    )
+    height = height_at(view, scope.to_us)
+    _, rule, version = ([it for it in terms if it[0] <= height] or terms)[-1]
+    return version_name(rule, version)
+
+
+def _around_excursions(
+    scope: Scope, inputs: Inputs, alarms: list[_Alarm], since_us: int
+) -> tuple[int, int]:
+    """Returns a period with the excursions, and with the last good reading before them."""
+    from_us, to_us = max(scope.from_us, 0), min(scope.to_us, END_US)
+    if alarms:
+        from_us = max(from_us, since_us - _REACH_US, min(it.span[0] for it in alarms) - HOUR_US)
+        to_us = min(to_us, max(it.span[1] for it in alarms) + HOUR_US)
+    condition, ends_us = inputs.condition, list[int]()
+    for as_recorded in (False, True):
+        episodes, times_us = scan(scope.view, inputs, from_us, to_us, as_recorded=as_recorded)
+        if own := [it for it in episodes if it.lasted or condition.in_total]:
+            start_us = own[0].start_us
+            earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
+            ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]
+    if not ends_us:
+        detail = f"the readings of {scope.twin_id} have no alarm {excerpt(scope.request.alarm)}"
+        advice = "To prove that a period had none, name its beginning and its end."
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=advice)
+    return min(ends_us), max(ends_us)

@@ -1,0 +1,214 @@
+"""Checks the claim of an excursion, and computes its answer.
+
+The sender chooses the period, the rule and the version. So the answer says where an excursion
+touches the period's edge, and whether the version is shown to have bound the twin in time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Any, Final
+
+from twinledger.ledger.errors import Code
+from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.names import is_rule_version
+from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.series import series_limits
+from twinledger.proofs.checking.trust import errors_as
+from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
+from twinledger.proofs.claims import ExcursionClaim
+from twinledger.proofs.excursions.clause import SERIES, Clause, Judge, is_scalar
+from twinledger.proofs.excursions.episodes import Episode, scan
+from twinledger.proofs.excursions.legs import check_legs
+from twinledger.proofs.excursions.readings import Readings, check_readings
+from twinledger.proofs.excursions.records import Records, State
+from twinledger.proofs.excursions.result import Excursion, Figures, Terms
+from twinledger.proofs.series.excerpts import require
+from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.wording import excursion as wording
+from twinledger.twins.records import Origin
+from twinledger.twins.rules.binding import Followed, followed_key
+from twinledger.twins.rules.deciding import entry_at, leaf_keys
+from twinledger.twins.rules.records import (
+    Acceptance,
+    RuleHead,
+    VersionRecord,
+    acceptance_key,
+    rule_key,
+    split_version_name,
+    version_key,
+)
+from twinledger.twins.series.totals import CALENDAR_END_US
+
+STATED_MAX: Final = 1_000
+_WORDS_ONLY: Final = (GapKind.REFUSED, GapKind.DISPUTED)
+"""The gaps that put readings in doubt, but leave none out that count."""
+
+
+def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
+    """Checks the claim of an excursion."""
+    it = read_excursion(claim, head)
+    private = series_limits(it.readings.private) if it.readings.private else ()
+    later = head.height - it.records.last.header.height
+    limits = dict.fromkeys((*wording.limits(it, later), *private, TRUTH_NOT_PROVEN))
+    summary = tuple(wording.summary(it))
+    facts = it.to_json() | {"answer": summary[0], "discloses": [*wording.disclosure(it)]}
+    statements = (*wording.statements(it), *(f"Disclosed: {each}" for each in facts["discloses"]))
+    return CheckedClaim(it.records.last.header, statements, tuple(limits), facts, summary=summary)
+
+
+def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
+    """Returns what a claim proves. Raises PROOF_INCLUSION, PROOF_STATE and their like."""
+    records = Records(claim, head)
+    is_period = 0 <= claim.from_us < claim.to_us < CALENDAR_END_US
+    is_whole = not (claim.from_us % HOUR_US or claim.to_us % HOUR_US)
+    require(is_period and is_whole and is_rule_version(claim.rule), "its period or rule is wrong")
+    with errors_as(Code.PROOF_STATE):
+        version = VersionRecord.decode(_present(records.last, version_key(claim.rule)))
+        heads = {it.header.height: _head(it, claim.rule, records) for it in records.states}
+    clause = Clause(version.definition)
+    require(claim.alarm in clause.alarms, "its rule does not raise its alarm")
+    is_read = clause.reads(claim.series) if claim.series else not clause.series
+    require(is_read, "its rule does not read its series")
+    readings = check_readings(claim, records, head)
+    legs, entries = check_legs(claim, records)
+    properties = dict(_properties(clause, records, readings))
+    judge = _judge(claim, clause, records, properties)
+    current, recorded = (
+        Figures.of(_episodes(claim, records, readings, judge, it), clause, judge, legs)
+        for it in (False, True)
+    )
+    first = next(iter(recorded.excursions or current.excursions), None)
+    earliest_us = min((us for us, _ in readings.current), default=claim.from_us)
+    start_us = first.start_us if first else earliest_us
+    with errors_as(Code.PROOF_STATE):
+        bound = [*_bindings(claim, version, records, heads)]
+    height = readings.height_before(start_us, start_us + 1)
+    was_in_force = any(
+        state.header.height == height or _spans(origin, state, records, start_us, start_us)
+        for state, origin in bound
+    )
+    require(not any(it.values for it in records.states), "it has a record that it does not need")
+    terms = Terms(version.origin, heads[records.last.header.height], was_in_force, properties)
+    is_changed = _outline(current) != _outline(recorded)
+    parts = (claim, records, clause, terms, judge, readings, legs, entries)
+    return Excursion(*parts, current, recorded if is_changed else None)
+
+
+def _outline(figures: Figures) -> list[tuple[int, int, float | None]]:
+    return [(it.start_us, it.until_us, it.peak) for it in figures.excursions]
+
+
+def _present(state: State, key: bytes) -> bytes:
+    raw = state.take(key)
+    require(raw, f"it lacks the record {key.decode()}")
+    return raw or b""
+
+
+# The clause.
+
+
+def _head(state: State, version: str, records: Records) -> RuleHead:
+    """Only the last state must have the rule's record. Without it, the rule binds nothing."""
+    key = rule_key(split_version_name(version)[0])
+    if key not in state.values and state is not records.last:
+        return RuleHead(0, 0)
+    return RuleHead.decode(_present(state, key))
+
+
+def _bindings(
+    claim: ExcursionClaim, version: VersionRecord, records: Records, heads: dict[int, RuleHead]
+) -> Iterator[tuple[State, Origin]]:
+    """Yields each state in which the version binds the twin, with the earliest that it could."""
+    (rule, number), scope = split_version_name(claim.rule), version.definition.scope
+    for state in records.states:
+        twin, head = state.twin, heads[state.header.height]
+        accepted = state.values.pop(acceptance_key(rule, twin.owner), None)
+        followed = state.values.pop(followed_key(claim.id), None)
+        is_in_scope = scope in (f"twin/{claim.id}", f"model/{twin.model}") or (
+            scope.startswith("family/") and twin.model.startswith("dtmi:")
+        )
+        if not head.withdrawn < number <= head.latest:
+            continue
+        if followed and claim.rule in Followed.decode(followed).rules:
+            yield state, version.origin
+        elif accepted and is_in_scope and (it := Acceptance.decode(accepted)).version == number:
+            yield state, it.origin
+
+
+def _spans(origin: Origin, state: State, records: Records, first_us: int, last_us: int) -> bool:
+    """Returns whether a record of a state was on the ledger from one time until another."""
+    lasts = state is records.last or state.header.time_us >= last_us
+    return origin.block_time_us <= first_us and lasts
+
+
+def _properties(clause: Clause, records: Records, readings: Readings) -> Iterator[tuple[str, Any]]:
+    """Yields those that were set before the readings were taken or recorded, and then stayed."""
+    times_us = [us for us, _ in readings.current] or [records.last.header.time_us]
+    first_us, last_us = min(times_us), max(times_us)
+    height = readings.height_before(first_us, last_us + 1)
+    for path in clause.properties:
+        leaves = ((it, key) for it in records.states for key in leaf_keys(path) if key in it.leaves)
+        for state, key in leaves:
+            origin = Origin.read(state.leaves[key]["origin"])
+            is_prior = height is not None and origin.height <= height <= state.header.height
+            since_us = origin.block_time_us if is_prior else first_us
+            value = entry_at(state.leaves[key].get("value"), key, path)
+            if _spans(origin, state, records, since_us, last_us) and is_scalar(value):
+                yield path, value
+                break
+
+
+def _judge(
+    claim: ExcursionClaim, clause: Clause, records: Records, properties: dict[str, Any]
+) -> Judge | None:
+    """A sender may state figures only if none can be computed, or if the unit may have changed."""
+    can_compute = clause.is_simple and len(properties) == len(clause.properties)
+    if not claim.stated:
+        require(can_compute, "it lacks the figures of a clause that cannot be evaluated")
+        return Judge(clause, claim.series, properties)
+    is_migrated = len({it.twin.model for it in records.states}) > 1
+    require(is_migrated or not can_compute, "it states figures that can be computed")
+    return None
+
+
+# The episodes.
+
+
+def _episodes(
+    claim: ExcursionClaim,
+    records: Records,
+    readings: Readings,
+    judge: Judge | None,
+    as_recorded: bool,
+) -> list[Episode]:
+    if judge is None:
+        return _stated(claim, as_recorded=as_recorded)
+    holes_us = sorted(it.from_us for it in readings.gaps if it.kind not in _WORDS_ONLY)
+    samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
+    episodes = scan(judge, samples, holes_us)
+    # The series' record says whether it has any reading before or after the period.
+    span = None if readings.private else records.last.leaves.get(SERIES + claim.series)
+    for it in episodes:
+        it.is_cut_before = it.previous_us is None and not (
+            span and span["earliest_us"] >= claim.from_us
+        )
+        it.is_cut_after = it.is_open and not (span and span["latest_us"] < claim.to_us)
+    return episodes
+
+
+def _stated(claim: ExcursionClaim, *, as_recorded: bool) -> list[Episode]:
+    own = [it for it in claim.stated if it.as_recorded == as_recorded]
+    times_us: Sequence[int] = [us for it in own for us in (it.start_us, it.until_us)]
+    is_ordered = all(a <= b for a, b in pairwise([claim.from_us, *times_us, claim.to_us]))
+    require(is_ordered and len(own) <= STATED_MAX, "its stated figures are not of its period")
+    return [
+        Episode(
+            *(it.start_us, it.until_us, None, it.is_open, it.peak),
+            is_cut_before=it.start_us == claim.from_us,
+            is_cut_after=it.is_open,
+        )
+        for it in own
+    ]

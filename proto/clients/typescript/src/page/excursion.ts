@@ -1,0 +1,58 @@
+/** Derives the chart of the evidence for an alarm: its readings, limits, legs and excursions. */
+
+import { natural } from "../core/bytes.js";
+import type { Sample } from "../verify/claims/totals.js";
+import { isNumber } from "../verify/excursions/clause.js";
+import { type CheckedExcursion, leading } from "../verify/excursions/result.js";
+import { dated } from "../wording/answer.js";
+import { minutes } from "../wording/clauses.js";
+import { name, value } from "../wording/phrases.js";
+import type { Point, Trip } from "./report.js";
+
+/** The chart has so much around the excursions, or else a quarter of their length. */
+const MARGIN_MS = 3_600_000;
+
+const ms = (timeUs: bigint) => Number(timeUs / 1000n);
+
+export function tripOf(it: CheckedExcursion): Trip {
+  const { judge, readings } = it;
+  const figures = leading(it);
+  const points = (samples: readonly Sample[]) =>
+    samples
+      .toSorted((one, other) => natural(one.timeUs, other.timeUs))
+      .flatMap((each): Point[] => {
+        const read = judge ? judge.read(each.value) : each.value;
+        return isNumber(read) ? [[ms(each.timeUs), Number(read)]] : [];
+      });
+  const every = [...figures.excursions, ...it.current.excursions];
+  const endsMs = every
+    .flatMap((each) => [ms(each.previousUs ?? each.startUs), ms(each.untilUs)])
+    .sort(natural);
+  const [firstMs = ms(it.fromUs), lastMs = ms(it.toUs)] = [endsMs[0], endsMs.at(-1)];
+  const marginMs = Math.max(MARGIN_MS, (lastMs - firstMs) / 4);
+  const legs = it.legs.map((leg, at) => {
+    const heldUs = figures.shares.reduce(
+      (sum, each) => sum + (each.leg === leg ? each.heldUs : 0n),
+      0n,
+    );
+    return {
+      fromMs: ms(leg.fromUs),
+      toMs: ms(it.legs[at + 1]?.fromUs ?? it.toUs),
+      custodian: name(leg.custodian),
+      held: heldUs ? minutes(heldUs).replace(/ minutes?/, " min") : "",
+    };
+  });
+  return {
+    fromMs: Math.max(ms(it.fromUs), firstMs - marginMs),
+    toMs: Math.min(ms(it.toUs), lastMs + marginMs),
+    readings: points(readings.current),
+    asRecorded: readings.corrections.length ? points(readings.asRecorded) : [],
+    limits: (judge?.limits ?? []).map((each) => [
+      Number(each.number),
+      `limit ${value(each.number)}`,
+    ]),
+    legs,
+    excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
+    caption: `The sender chose the period: ${dated(it.fromUs)} to ${dated(it.toUs)} UTC.`,
+  };
+}

@@ -1,0 +1,141 @@
+/**
+ * The result of verifying the evidence for an alarm: docs/formats/excursions.md.
+ *
+ * Then read `checking.ts` (the claim as a whole), `records.ts` (its states and receipts),
+ * `clause.ts`, `readings.ts`, `legs.ts` (who had the twin) and `episodes.ts` (the computation).
+ */
+
+import type { CanonicalValue } from "../../core/canonical.js";
+import type { Sample } from "../claims/totals.js";
+import type { BlockHeader, Correction, Origin, Totals, TwinLeaves } from "../result.js";
+import type { CheckedSeries, Gap } from "../series/result.js";
+import type { Clause, Judge } from "./clause.js";
+
+export interface CheckedExcursion {
+  readonly kind: "excursion";
+  /** The newest state. The answer is as of this block. */
+  readonly header: BlockHeader;
+  /** The twin. */
+  readonly id: string;
+  readonly alarm: string;
+  /** The version of a rule, such as `maker/cold@1`. */
+  readonly rule: string;
+  /** Empty if the clause reads none. */
+  readonly series: string;
+  readonly fromUs: bigint;
+  readonly toUs: bigint;
+  /** Whether the figures are computed, and no private reading is missing. */
+  readonly complete: boolean;
+  readonly clause: Clause;
+  readonly terms: Terms;
+  /** Null if the figures are the sender's word. */
+  readonly judge: Judge | null;
+  readonly readings: Readings;
+  /** At least one. */
+  readonly legs: readonly Leg[];
+  /** The hand-overs and reports of the period, with one on each side if there are any. */
+  readonly entries: readonly CustodyEntry[];
+  /** The figures after all corrections. */
+  readonly current: Figures;
+  /** Those before them; null unless the excursions differ. */
+  readonly recorded: Figures | null;
+  readonly states: readonly TwinLeaves[];
+  /** The number of disclosed operations. */
+  readonly operations: number;
+  /** The other subjects that the receipts name, ascending. */
+  readonly others: readonly string[];
+  /** How many blocks follow `header` in the signed head. */
+  readonly laterBlocks: bigint;
+}
+
+/** The clause's place on the ledger. */
+export interface Terms {
+  readonly added: Origin;
+  readonly latest: bigint;
+  readonly withdrawn: bigint;
+  /** Whether the file proves that it bound the twin at the first excursion. */
+  readonly wasInForce: boolean;
+  /** The proven values that it reads, by path. */
+  readonly properties: ReadonlyMap<string, CanonicalValue>;
+}
+
+/** All samples of a series in a period, unless it has `gaps`. */
+export interface Readings {
+  readonly current: readonly Sample[];
+  /** Before all corrections, in no particular order. */
+  readonly asRecorded: readonly Sample[];
+  readonly corrections: readonly Correction[];
+  /** The totals of each hour with public samples. */
+  readonly hours: readonly Totals[];
+  /** By the twin's version. The authors are empty unless they are proven. */
+  readonly recordings: ReadonlyMap<bigint, { height: bigint; authors: readonly string[] }>;
+  readonly private: CheckedSeries | null;
+  readonly gaps: readonly Gap[];
+}
+
+export interface CustodyEntry {
+  readonly kind: "hand-over" | "sale" | "take-over" | "lost" | "unanswered";
+  readonly giver: string;
+  readonly receiver: string;
+  readonly sinceUs: bigint;
+  readonly origin: Origin;
+  readonly note: string;
+  readonly reservation: string;
+  readonly photo: string;
+  readonly photoVersion: bigint;
+  readonly container: string;
+}
+
+/** A custodian from some time until the next leg. */
+export interface Leg {
+  readonly custodian: string;
+  /** That of the first leg is the period's. */
+  readonly fromUs: bigint;
+  /** `owner` for an owner before any entry of custody. */
+  readonly kind: CustodyEntry["kind"] | "owner";
+  /** Empty for the first owner. */
+  readonly giver: string;
+}
+
+/** A stretch in which the condition held. */
+export interface Episode {
+  readonly startUs: bigint;
+  /** The first reading that does not meet the condition; if it `isOpen`, its last. */
+  untilUs: bigint;
+  /** The last reading before it that did not meet the condition, if any is shown. */
+  readonly previousUs: bigint | null;
+  isOpen: boolean;
+  peak: number | null;
+  /** The times without readings within it. */
+  readonly gaps: [fromUs: bigint, toUs: bigint][];
+  /** Whether it may have begun before what the file shows, or gone on after that. */
+  isCutBefore: boolean;
+  isCutAfter: boolean;
+}
+
+/** The part of an episode in one leg. `gapUs` of it lie in the episode's gaps. */
+export interface Share {
+  readonly leg: Leg;
+  readonly fromUs: bigint;
+  readonly heldUs: bigint;
+  readonly gapUs: bigint;
+  readonly isStart: boolean;
+}
+
+/** The episodes of one set of readings. */
+export interface Figures {
+  /** Those that reach the clause's duration, or may beyond what the file shows. */
+  readonly excursions: readonly Episode[];
+  readonly shorter: readonly Episode[];
+  /** The excursions' parts in the legs, in order. */
+  readonly shares: readonly Share[];
+  readonly peak: number | null;
+  readonly heldUs: bigint;
+  /** In the order of their first shares. */
+  readonly byCustodian: ReadonlyMap<string, bigint>;
+}
+
+/** Returns the figures with which the answer begins: a correction never hides an excursion. */
+export function leading({ recorded, current }: CheckedExcursion): Figures {
+  return recorded?.excursions.length ? recorded : current;
+}

@@ -1,0 +1,292 @@
+"""Evidence for an alarm says who had the twin, and no part of it can be left out unnoticed."""
+
+import random
+import subprocess
+import sys
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
+from tests.support.execution.chain import signer
+from tests.support.execution.protocol_2 import admitted
+from tests.support.mirror.evidence import facts
+from tests.support.mirror.trips import Trips, at, disputes
+from tests.support.proofs.files import FORMATS
+from twinledger.client import operations as op
+from twinledger.ledger.canonical import Timestamp, decode, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.roles import Role
+from twinledger.mirror.cases import finding
+from twinledger.mirror.episodes.sources import inputs_of
+from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.claims import StatedEpisode
+from twinledger.twins.access_rules import Permission
+
+pytestmark = pytest.mark.slow
+
+WARM = "above 8 from 09:40 UTC on 2 November 2026 until 10:30: 50 minutes, peak 14.2."
+TWO_LEGS = "It began with polar: 20 minutes. swift took over at 10:00: 30 minutes."
+ENDINGS = {
+    "goes-on": f"goes-on's temperature was {WARM} {TWO_LEGS}",
+    "second-leg": "55 minutes, peak 14.2. swift had it the whole time.",
+    "before-pickup": "45 minutes, peak 14.2. utility (the owner) had it the whole time.",
+    "corrected-away": f"{WARM} {TWO_LEGS} utility CORRECTED 10 readings, leaving no excursion.",
+    "twice": "with polar: 40 minutes. It began again at 13:00 with swift: 60 minutes.",
+    "gap": "swift took over at 10:00: 70 minutes. No readings for 70 minutes of it.",
+    "unseen-start": "had it the whole time. The last good reading was at 09:00, with polar.",
+    "taken-over": f"{TWO_LEGS} polar did NOT sign the take-over.",
+}
+
+
+@pytest.fixture(scope="module")
+def trips(tmp_path_factory):
+    with closing(Trips(tmp_path_factory.mktemp("trips") / "mirror.sqlite")) as trips:
+        yield trips
+
+
+@pytest.fixture(scope="module")
+def cases(trips):
+    return disputes(trips)
+
+
+@pytest.fixture
+def answer(trips, verifiers):
+    """Returns a case's answer, which both verifiers must give in the same words."""
+
+    def of(case, chain=trips):
+        assert verifiers.agreed([chain.file(case)]) == {"PROVEN": 1}
+        assert len(facts(case)["answer"].split()) <= 54
+        return facts(case)["answer"]
+
+    return of
+
+
+def altered(trips, case, **fields):
+    bundle = Bundle.decode(case.proof.raw)
+    raw = replace(bundle, claim=replace(bundle.claim, **fields)).encode()
+    return replace(trips.file(case), raw=raw)
+
+
+def without_values(claim, *keys):
+    return tuple(
+        replace(state, values=tuple(it for it in state.values if not it.key.startswith(keys)))
+        for state in claim.states
+    )
+
+
+@pytest.mark.parametrize("box", ENDINGS)
+def test_the_answer_names_who_had_the_box_and_casts_no_other_doubt(cases, answer, box):
+    assert answer(cases[box]).endswith(ENDINGS[box])
+
+
+def test_it_has_only_the_hours_around_the_excursion_and_the_device(trips, answer):
+    logger = admitted(trips, "utility/logger-5", Role.DEVICE)
+    box = trips.carried("discreet", price=7777777)
+    trips.run(op.put_rule(box, op.rule(f"identity:{logger.identity}", [Permission.WRITE])))
+    readings = [(at("05:00"), 1.25), (at("09:00"), 5), (at("09:40"), 12), (at("10:30"), 5)]
+    trips.record(box, [*readings, (at("15:00"), 1.25), (at("16:00"), 5)], by=logger)
+    case = trips.evidence(box)
+    assert "It began with polar" in answer(case)
+    assert "They were recorded by utility/logger-5." in case.proof.proven.summary
+    assert not any(it in case.proof.raw for it in (b"price", encode(1.25)))
+
+
+def test_a_period_that_cuts_the_excursion_says_so(trips, cases, answer):
+    late = answer(trips.evidence("goes-on", at("10:00"), at("12:00")))
+    assert late.endswith(
+        "shows it with swift: 30 minutes. It may have begun EARLIER than this file shows."
+    )
+    early = answer(trips.evidence("goes-on", at("08:00"), at("10:00")))
+    assert "at least 15 minutes" in early
+    assert early.endswith("It may have lasted LONGER than this file shows.")
+    assert "had no excursion from 12:00" in answer(
+        trips.evidence("goes-on", at("12:00"), at("14:00"))
+    )
+
+
+def test_the_first_and_the_last_reading_of_a_series_are_no_cut(trips, answer):
+    trips.log(trips.carried("always"), ("05:00", "18:00"))
+    assert "may have" not in answer(trips.evidence("always"))
+
+
+def test_a_version_that_came_after_the_readings_is_marked(trips, answer):
+    trips.log(trips.carried("tightened", "telemetry.temperature > 20 for 30m"), ("09:40", "10:30"))
+    trips.adopt("tightened", "telemetry.temperature > 8 for 30m", version=2)
+    assert answer(trips.evidence("tightened")).endswith("NOT shown to have applied then.")
+
+
+def test_a_later_owners_correction_comes_with_both_values(trips, answer):
+    trips.log(trips.carried("resold"), ("09:40", "10:30"))
+    trips.sell("resold", "utility", "maker")
+    trips.correct("resold", {at("09:40"): 6.0, at("10:05"): None}, by="maker")
+    case = trips.evidence("resold")
+    assert answer(case).endswith("leaving polar 15 minutes and swift 30 minutes, peak 13.0.")
+    assert "from 9.5 to 6.0" in " ".join(case.proof.proven.summary)
+
+
+def test_without_custody_the_owners_have_it_and_no_sale_can_be_dropped(tmp_path, answer, verifiers):
+    with closing(Trips(tmp_path / "mirror.sqlite", protocol=2)) as trips:
+        trips.log(trips.box("box"), ("09:40", "10:30"))
+        trips.sell("box", "utility", "polar", at("08:00"))
+        trips.sell("box", "polar", "swift", at("10:00"))
+        case = trips.evidence("box")
+    assert answer(case, trips).endswith(
+        "polar (the owner): 20 minutes. swift bought it at 10:00: 30 minutes."
+    )
+    claim = case.proof.proven.disclosed
+    for sale in (it for it in claim.blocks if any(each.effects for each in it.receipts)):
+        blocks = tuple(it for it in claim.blocks if it is not sale)
+        files = [altered(trips, case, blocks=blocks)]
+        files += [
+            altered(
+                trips,
+                case,
+                blocks=blocks,
+                states=tuple(it for it in claim.states if it is not state),
+            )
+            for state in claim.states
+        ]
+        assert "PROVEN" not in verifiers.agreed(files)
+
+
+def test_a_limit_may_be_a_property_unless_it_changes_meanwhile(trips, answer, verifiers):
+    clause = "telemetry.temperature > reported.limit for 30m"
+    trips.log(trips.carried("limited", clause, limit=8), ("09:40", "10:30"))
+    trips.run(op.update_twin("limited", set={"limit": 99}))
+    case = trips.evidence("limited")
+    assert answer(case).endswith(f"{WARM} {TWO_LEGS}")
+    states = [
+        replace(it, twins=(replace(it.twins[0], leaves=()),))
+        for it in case.proof.proven.disclosed.states
+    ]
+    assert verifiers.agreed([altered(trips, case, states=tuple(states))]) == {"PROOF_STATE": 1}
+    trips.run(op.update_twin("limited", set={"limit": 8}, observed_at=Timestamp(at("06:00"))))
+    trips.run(op.update_twin("limited", set={"limit": 13}, observed_at=Timestamp(at("10:15"))))
+    assert answer(trips.evidence("limited")).startswith("The SENDER'S WORD")
+
+
+def test_only_figures_that_cannot_be_computed_are_the_senders_word(trips, cases, answer, verifiers):
+    trips.log(
+        trips.carried("odd", "abs(telemetry.temperature - 5.0) > 3.0 for 30m"), ("09:40", "10:30")
+    )
+    case = trips.evidence("odd")
+    assert answer(case).startswith("The SENDER'S WORD, not computed: odd was in alarm from 09:40")
+    assert not case.proof.proven.is_complete
+    word = (StatedEpisode(at("10:00"), at("10:40"), False, 9.0, False),)
+    files = [altered(trips, case, stated=()), altered(trips, cases["goes-on"], stated=word)]
+    assert verifiers.agreed(files) == {"PROOF_STATE": 2}
+
+
+@pytest.mark.parametrize("box", ["corrected-away", "taken-over", "before-pickup"])
+def test_without_a_reading_a_correction_or_a_hand_over_it_is_not_proven(
+    trips, cases, verifiers, box
+):
+    case, chance = cases[box], random.Random(box)
+    claim = case.proof.proven.disclosed
+    flat, files = decode(claim.readings), []
+    for index in chance.sample(range(0, len(flat), 2), 4):
+        middles = ([], [flat[index], flat[index + 1] + 0.1])
+        others = (encode([*flat[:index], *it, *flat[index + 2 :]]) for it in middles)
+        files += [altered(trips, case, readings=it) for it in others]
+    needed = (b"correction/", b"custody/", b"custody-entry/", b"totals/", b"rule-version/")
+    keys = [it.key for it in claim.states[-1].values if it.key.startswith(needed)]
+    groups = [it for it in needed if any(key.startswith(it) for key in keys)]
+    files += [altered(trips, case, states=without_values(claim, it)) for it in (*keys, *groups)]
+    files.append(altered(trips, case, states=without_values(claim, b"custody")))
+    files.append(
+        altered(
+            trips,
+            case,
+            states=without_values(claim, b"totals/", b"correction/"),
+            readings=encode([]),
+        )
+    )
+    files += [altered(trips, case, states=claim.states[:-1]), altered(trips, case, public=b"")]
+    assert "PROVEN" not in verifiers.agreed(files)
+
+
+CONDITIONS = [
+    "telemetry.temperature > 8",
+    "telemetry.temperature < 2 || 8 <= telemetry.temperature",
+    "!(telemetry.temperature >= 2 && telemetry.temperature <= reported.limit)",
+    "telemetry.temperature != null && telemetry.temperature < 3 && reported.armed",
+    "telemetry.temperature == 9",
+]
+
+
+@pytest.mark.parametrize("seed", range(len(CONDITIONS)))
+def test_the_episodes_are_those_that_a_mirror_finds(trips, answer, seed):
+    chance, samples, time_us = random.Random(seed), [], at("06:00")
+    box = trips.carried(f"random-{seed}", f"{CONDITIONS[seed]} for 10m", limit=8, armed=True)
+    for _ in range(60):
+        time_us += chance.choice([0, 1, 5, 5, 5, 20]) * MINUTE_US
+        samples.append((time_us, chance.choice([1.0, 1.5, 5, 8, 9, 9, 12.5, 14, None, "off"])))
+    trips.record(box, samples[::2])
+    trips.record(box, samples[1::2])
+    alone = [us for us, it in samples if [each for each, _ in samples].count(us) == 1 and it]
+    trips.correct(box, {us: chance.choice([None, 0.5, 20.0]) for us in chance.sample(alone, 6)})
+    case = trips.evidence(box, at("05:00"), at("20:00"))
+    answer(case)
+    for key, as_recorded in (("figures", False), ("before_corrections", True)):
+        with trips.view() as view:
+            inputs = inputs_of(view, condition_of(view, f"utility/{box}", 1), box)
+            found = finding.scan(view, inputs, 0, finding.END_US, as_recorded=as_recorded).episodes
+        figures = facts(case)[key] or facts(case)["figures"]
+        names = ("start_us", "end_us", "held_us", "peak", "gap_us")
+        expected = [tuple(getattr(it, name) for name in names) for it in found if it.lasted]
+        assert [tuple(map(it.get, names)) for it in figures["excursions"]] == expected
+        assert sum(figures["by_custodian"].values()) == figures["held_us"]
+
+
+def test_plain_evidence_has_the_clause_and_the_hand_overs_of_its_period(trips, verifiers):
+    trips.log(trips.carried("plain"), ("09:40", "10:30"))
+    trips.hand_over("plain", "maker", at("17:30"), note="ward 9")
+    case = trips.case("plain", at("09:00"), at("12:00"))
+    assert [each["receiver"] for each in facts(case)["custody"]] == ["polar", "swift"]
+    assert "temperature > 8 for 30 minutes" in " ".join(case.proof.proven.summary)
+    assert b"ward 9" not in case.proof.raw
+    whole = trips.case("plain")
+    assert "NOT recorded in the order" not in str(whole.proof.proven.summary)
+    holed = without_values(whole.proof.proven.disclosed, b"custody-entry/plain/#2")
+    files = [trips.file(case), trips.file(whole), altered(trips, whole, states=holed)]
+    assert verifiers.agreed(files) == {"PROVEN": 2, "PROOF_STATE": 1}
+
+
+def test_a_reader_of_the_alarm_and_its_series_gets_it_and_nobody_else(trips, cases, answer):
+    admitted(trips, "maker/insurer", Role.OPERATOR)
+    for path, code in (("event", Code.ACCESS_DENIED), ("telemetry", None)):
+        rule = op.rule("identity:maker/insurer", [Permission.READ], path=path)
+        trips.run(op.put_rule("second-leg", rule), by=[signer("utility/admin")])
+        if code:
+            with pytest.raises(LedgerError, match=code.value):
+                trips.evidence("second-leg", by="maker/insurer")
+    assert answer(trips.evidence("second-leg", by="maker/insurer")).endswith(ENDINGS["second-leg"])
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({"alarm": "excursoin"}, "no rule raises an alarm .* excursion"),
+        ({"alarm": "excursion", "with_parts": True}, "no other values or parts"),
+        ({"alarm": "excursion", "from_us": at("15:00")}, "have no alarm"),
+    ],
+)
+def test_a_request_that_has_no_answer_says_why(trips, cases, options, words):
+    with pytest.raises(LedgerError, match=words):
+        trips.case("goes-on", **options)
+
+
+def test_the_single_file_verifier_checks_hand_overs_and_gives_no_verdict_on_an_alarm(
+    trips, cases, tmp_path
+):
+    verdicts = []
+    for case in (trips.case("goes-on"), cases["goes-on"]):
+        (path := tmp_path / "claim.proof").write_bytes(case.proof.raw)
+        command = [sys.executable, FORMATS / "verify.py", path, trips.genesis.chain_id.hex()]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        verdicts.append((done.returncode, done.stdout.partition(":")[0]))
+    assert verdicts == [(0, "PROVEN"), (2, "NOT CHECKED")]
