@@ -97,9 +97,9 @@ class Custody(Allowances):
     # "Operations"
 
     def held_by(self, m: Any, member: str) -> Map:
-        """Returns an active twin that this member has."""
+        """Returns a twin that this member has."""
         twin: Map = self.record_of(m.twin_id)
-        need(twin and not twin["retired"] and self.custody(m.twin_id)["custodian"] == member)
+        need(twin and self.custody(m.twin_id)["custodian"] == member)
         return twin
 
     def hand_over(self, m: Any) -> Event:

@@ -29,6 +29,7 @@ WITHOUT_PROPERTY_VALUES = {
     *("add_rule", "accept_rule", "disable_rule"),
     *("recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule"),
     *("approve", "decline", "close_alarm", "trigger_rule", "end_rule"),
+    *("hand_over", "report_custody"),
 }
 """Samples, requests and events have values too, but none of them can be private."""
 

@@ -303,8 +303,9 @@ class Inputs:
             return True
         access = self._access
         if access.policy is NO_POLICY:
-            is_owner = self._rule.member == access.owner
-            return is_owner and (not self._relater or access.owner in self._relater)
+            relater = self._relater
+            is_related = not relater or access.owner in relater or access.custodian in relater
+            return is_related and self._rule.member in (access.owner, access.custodian)
         self._budget.charge(rules_work(path, 1 + len(self._relater)))
         if not access.decide(self._rule.author, Permission.READ, path).allowed:
             return False
