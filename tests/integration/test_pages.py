@@ -43,6 +43,7 @@ GUIDES = [
         "commands.md",
         "connectors/mqtt.md",
         "contracts.md",
+        "custody.md",
         "evidence.md",
         "export.md",
         "graphs.md",

@@ -18,7 +18,7 @@ COMMANDS = {
         f"{_HERE}.local.devnet", "devnet", "node", "Run a trial ledger on this machine.", _TRYING
     ),
     "demo": LazyCommand(
-        f"{_HERE}.local.demo", "demo", "demo", "Watch one of five stories on real data.", _TRYING
+        f"{_HERE}.local.demo", "demo", "demo", "Watch one of six stories on a new ledger.", _TRYING
     ),
     "twin": LazyCommand(
         f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING

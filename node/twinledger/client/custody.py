@@ -31,7 +31,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.queries.handing_over import CONTAINS
 from twinledger.twins.access import CUSTODY_FILES
-from twinledger.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL
+from twinledger.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL, CustodyRecord
 
 PARTS_MAX: Final = 500
 """The parts that are looked for. An approval holds fewer, unless the limits were raised."""
@@ -238,15 +238,23 @@ async def _parts(
             detail = f"{container} contains {plural(len(holders), 'twin')}, such as {min(holders)}"
             raise LedgerError(Code.PARTS_UNDECIDED, detail)
         for part, holder in holders.items():
-            if holder != whole.giver:
-                detail = f"{part}, which {container} contains, is with {holder or 'somebody else'}"
-                raise LedgerError(Code.NOT_CUSTODIAN, detail)
+            _check_part(f"{part}, which {container} contains,", holder, first)
             link = {"container": container, "relationship": name}
             changes.append(
                 operations.hand_over(part, whole.giver, whole.receiver, at=request.at, **link)
             )
             containers.append(part)
     return changes
+
+
+def _check_part(part: str, record: CustodyRecord | None, first: Operation) -> None:
+    whole = first.hand_over
+    if record is None or record.custodian != whole.giver:
+        holder = record.custodian if record else "somebody else"
+        raise LedgerError(Code.NOT_CUSTODIAN, f"{part} is with {holder}")
+    if whole.HasField("observed_at_us") and whole.observed_at_us < record.since_us:
+        detail = f"{part} came to {whole.giver} only on {moment(record.since_us)}"
+        raise LedgerError(Code.BAD_HAND_OVER_TIME, detail)
 
 
 async def _refuse_pending(

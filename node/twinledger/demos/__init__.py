@@ -1,4 +1,4 @@
-"""Stories on real or published data, which show what the ledger is for and count their claims.
+"""Stories, most on published data, which show what the ledger is for and count their claims.
 
 A story is `STORY` in ``NAME/story.py``. It plays on a devnet of its own, uses only what any member
 has (the SDK, the command, the mirror), and ends with figures that it has counted. Its models are in
@@ -16,5 +16,6 @@ STORIES: Final = {
     "parts": "A recall that finds every affected car, and proves that none was left out.",
     "patient": "Vitals that few may see, consent that ends, and erasure.",
     "building": "One shared model, sign-offs, and a history that settles a dispute.",
+    "coldchain": "Two rival carriers, a warm box, and evidence that says who had it.",
 }
 """One line for each story, by name. They are here because importing a story takes seconds."""

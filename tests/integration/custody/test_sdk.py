@@ -151,6 +151,9 @@ def test_a_pallet_goes_with_all_that_it_contains_unless_somebody_else_has_a_part
     assert error.code is Code.NOT_CUSTODIAN
     assert f"{spare}, which {pallet} contains, is with swift" in error.detail
 
+    accept(site, DOCK, offer(site, SWIFT, spare, "maker"))
+    early = {"with_parts": True, "at": site.now - timedelta(hours=1)}
+    assert refusal(offer, site, DOCK, pallet, "polar", **early).code is Code.BAD_HAND_OVER_TIME
     site.client().twins.unrelate(pallet, "contains", spare)
     number, late = offer(site, DOCK, pallet, "polar", with_parts=True), new_twin()
     site.client().submit(op.relate(pallet, "contains", late), op.raise_event(vial, "broken"))

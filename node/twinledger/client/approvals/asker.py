@@ -219,7 +219,8 @@ def _split(changes: Sequence[Operation]) -> tuple[list[Operation], list[Operatio
 def _warnings(
     waiting: Sequence[Operation], answer: pb.PreviewApprovalResponse
 ) -> Iterator[Finding]:
-    if not answer.HasField("simulation"):
+    is_hand_over = all(each.HasField("hand_over") for each in waiting)  # `custody` checks those
+    if not (answer.HasField("simulation") or is_hand_over):
         text = "Whether the change would succeed is checked in full only when it is approved."
         yield Finding("NOT_CHECKED", text, Weight.NOTE)
     for party in answer.unreadable_for:

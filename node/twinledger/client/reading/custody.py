@@ -40,9 +40,9 @@ async def read_custody(reads: Reads, twin_id: str, limit: int = 0, before: int =
     return Custody(twin_id, owner, record.custodian, record.since_us, report, entries, earlier)
 
 
-async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, str | None]:
-    """Returns the custodian of each twin; None for a hidden one."""
-    holders: dict[str, str | None] = {}
+async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, CustodyRecord | None]:
+    """Returns each twin's record, also for one that was never handed over; None if it is hidden."""
+    holders: dict[str, CustodyRecord | None] = {}
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
         group = [*map(TwinId, twin_ids[start : start + _TWINS_AT_ONCE])]
         records = await _records(
@@ -53,9 +53,11 @@ async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, str | N
             if not raw_twin:
                 holders |= await custodians(reads, [twin_id]) if group[1:] else {twin_id: None}
             elif raw:
-                holders[twin_id] = CustodyRecord.decode(raw).custodian
+                holders[twin_id] = CustodyRecord.decode(raw)
             else:
-                holders[twin_id] = TwinRecord.decode(twin_id, raw_twin).owner
+                holders[twin_id] = CustodyRecord(
+                    TwinRecord.decode(twin_id, raw_twin).owner, 0, "", 0
+                )
     return holders
 
 
