@@ -41,7 +41,7 @@ CASES = [with_valid_key(each) for each in EVERY_KIND if each not in SINCE_PROTOC
 def test_every_operation_and_every_kind_of_proposal_has_a_case():
     kinds = {each.WhichOneof("kind") for each in EVERY_KIND}
     assert kinds == {*Operation.DESCRIPTOR.fields_by_name}
-    changes = {each.propose.WhichOneof("change") for each in CASES if each.HasField("propose")}
+    changes = {each.propose.WhichOneof("change") for each in EVERY_KIND if each.HasField("propose")}
     assert changes == {each.name for each in Propose.DESCRIPTOR.oneofs_by_name["change"].fields}
 
 

@@ -10,6 +10,7 @@ from twinledger.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
+    ReleaseSignOffs,
     RemoveMember,
 )
 from twinledger.ledger.heads.endorsement import KeyEndorsement
@@ -62,6 +63,22 @@ SINCE_PROTOCOL_2 = [
 ]
 """Each operation, field, role and permission that protocol 2 adds, in each place it can stand."""
 
+_PART = {"container": "pallet", "relationship": "contains"}
+OF_CUSTODY = [
+    operations.hand_over("pump-7", "utility", "maker"),
+    operations.report_custody("pump-7", "maker", "not on the truck", lost=True, at=5),
+    operations.transfer_twin("pump-7", "maker", keep_custody=True),
+    operations.hand_over("pump-7", "a", "b", at=5, note="dock 3", photo="a.jpg", photo_version=2),
+    operations.hand_over("pump-7", "utility", "maker", **_PART),
+    operations.report_custody("pump-7", "maker", "no answer", lost=False),
+    operations.approve(12, bytes(32), "lid dented"),
+    operations.put_rule("pump-7", operations.rule("custodian", [Permission.WRITE])),
+    operations.delete_rule("pump-7", "custodian:operator"),
+    operations.put_fleet_rule("Pump", operations.rule("custodian:device", [Permission.READ])),
+    operations.delete_fleet_rule("Pump", "custodian"),
+]
+"""Each operation, field and subject of custody, in each place it can stand."""
+
 _DAY, _ROOT = ("0123456789abcdef" * 2, 20_000), bytes(range(48))
 SINCE_PROTOCOL_3 = [
     operations.bind_series("pump-7", ["flow"], ["all", "member:utility"], keep_days=30),
@@ -73,6 +90,14 @@ SINCE_PROTOCOL_3 = [
     operations.commit_segment(*_DAY, root=_ROOT, file=bytes(32), hours=6, as_of=9, corrects=True),
     operations.seal_day(*_DAY, number=1, segments=2, digest=bytes(32), root=_ROOT, file=bytes(32)),
     operations.answer_seal(*_DAY, number=1, root=_ROOT, confirms=True),
+    operations.bind_series("pump-7", ["flow"], ["custodian", "member:utility"]),
+    operations.add_rule(
+        definition("ends only with maker protects results writes without a grant derive x = 1")
+    ),
+    operations.accept_rule("utility/open", 2, grant_writes=True),
+    operations.transfer_twin("pump-7", "maker", rules=["maker/cold@1"], grant_writes=True),
+    operations.propose(bytes(32), ReleaseSignOffs(MemberName("gone"))),
+    *OF_CUSTODY,
 ]
 
 EVERY_KIND = [

@@ -60,6 +60,7 @@ from twinledger.client.operations import (
     end_rule,
     erase_content,
     erase_series,
+    hand_over,
     propose,
     put_content,
     register_model,
@@ -431,6 +432,14 @@ def accepting_without_granting(chain: Chain) -> bytes:
     return chain.sign(accept)
 
 
+def handing(giver: str, receiver: str, **fields: Any):
+    def build(chain: Chain) -> bytes:
+        upgraded(chain, 3).append()
+        return chain.sign(hand_over("pump", giver, receiver, **fields), by=[UTILITY, MAKER])
+
+    return build
+
+
 def erasing_again(chain: Chain) -> list[Operation]:
     chain.submit(erasure := erase_series("pump", ["flow"]))
     return [erasure]
@@ -461,6 +470,9 @@ LATER_PROTOCOLS: dict[Code, Callable[[Chain], bytes]] = {
     Code.SERIES_ERASED: once_bound(erasing_again),
     Code.COLLECTION_CHANGED: once_bound(lambda chain: [segment(chain, as_of=999)]),
     Code.BAD_SEAL: once_bound(answering_no_seal),
+    Code.NOT_CUSTODIAN: handing("maker", "utility"),
+    Code.BAD_HAND_OVER_TIME: handing("utility", "maker", at=-1),
+    Code.BAD_HAND_OVER: handing("utility", "maker", container="old", relationship="contains"),
 }
 AROUND: dict[Code, Callable[[Chain], bytes]] = {
     Code.BAD_SEGMENT: once_bound(lambda chain: [segment(chain, hours=0)]),

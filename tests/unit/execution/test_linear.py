@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.execution.chain import START_US, UTILITY, Chain, signer
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, signer
 from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.ledger.wire import (
@@ -36,8 +36,10 @@ from twinledger.client.operations import (
     disable_rule,
     erase_content,
     erase_series,
+    hand_over,
     put_content,
     register_model,
+    report_custody,
     send_command,
     share_content,
     trigger_rule,
@@ -226,6 +228,19 @@ def hiding(size: int) -> Iterator[Operation]:
         yield erase_series(twin_id, series)
 
 
+def travelling(size: int) -> Iterator[Operation]:
+    """Ever more entries of one twin, and a pallet with ever more parts."""
+    yield from (create("pallet"), hand_over("pallet", "utility", "maker"))
+    for number in range(size // 4):
+        yield hand_over("pump", "utility", "maker")
+        yield report_custody("pump", "maker", "no answer", lost=False)
+        yield hand_over("pump", "maker", "utility")
+        yield from (create(f"t{number}"), relate("pallet", "contains", f"t{number}"))
+        yield hand_over(
+            f"t{number}", "utility", "maker", container="pallet", relationship="contains"
+        )
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "many corrections": correcting_often,
     "a correction of many equal samples": correcting_many,
@@ -260,6 +275,18 @@ def test_work_grows_as_the_block_does(operations: Callable[[int], Iterator[Opera
         return steps(lambda: chain.execute(payload))
 
     count(SIZE)  # the first use of a record generates its methods
+    assert count(2 * SIZE) < 2.1 * count(SIZE)
+
+
+def test_work_grows_as_the_hand_overs_of_a_transaction_do():
+    chain = upgraded(version=3)
+    assert chain.submit(create("pump"), *ruling(DEFAULT_LIMITS.max_policy_rules)).committed
+
+    def count(size: int) -> int:
+        payload = chain.payload(chain.sign(*travelling(size), by=[UTILITY, MAKER]))
+        assert not chain.execute(payload).refusals
+        return steps(lambda: chain.execute(payload))
+
     assert count(2 * SIZE) < 2.1 * count(SIZE)
 
 

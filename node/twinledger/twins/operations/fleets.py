@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import OperationKind, since_protocol_2
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -18,6 +18,7 @@ from twinledger.twins.access_rules import (
     PolicyPath,
     Rule,
     Subject,
+    protocol_of,
     read_effect,
     read_path,
     read_rule,
@@ -126,7 +127,7 @@ KINDS: Final = (
         apply=put_fleet_rule,
         work=1_500,
         may_end_keys=False,
-        protocol=since_protocol_2,
+        protocol=lambda message: max(2, protocol_of([message.rule.subject])),
     ),
     OperationKind(
         message=operation_pb2.DeleteFleetRule,
@@ -134,6 +135,6 @@ KINDS: Final = (
         apply=delete_fleet_rule,
         work=1_500,
         may_end_keys=False,
-        protocol=since_protocol_2,
+        protocol=lambda message: max(2, protocol_of([message.subject])),
     ),
 )
