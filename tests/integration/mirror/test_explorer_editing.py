@@ -399,7 +399,7 @@ def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana, tmp_path):
 def test_a_twin_is_offered_to_another_member(ana):
     pump, (other,) = ana.twin(), set(ana.company.layout.members) - {"utility"}
     ana.open(f"/twins/{pump}")
-    ana.press("Hand over")
+    ana.press("Change the owner")
     ana.field("New owner").select_option(other)
     ana.field("Reason").fill(f"Sold {MARKUP}")
     ana.sign("Offer it", other, MARKUP)

@@ -108,17 +108,17 @@ def test_a_twin_is_sold_with_the_rule_that_follows_it(scene):
     write(scene.utility, op.create_twin(pack, model="Pack", set={"health": 81}))
     with scene.browser_of(scene.utility, "ana") as ana:
         visit(ana, f"{scene.utility.url}/twins/{pack}")
-        press(ana, "Hand over")
+        press(ana, "Change the owner")
         dialog(ana).get_by_label("New owner").select_option("maintenance")
         dialog(ana).get_by_label("Reason").fill(f"Order 4711 {MARKUP}")
         press(dialog(ana), "Review")
         assert "utility/ana" in scene.confirm(ana, "Offer it", "utility/warranty@1")
     with scene.browser_of(scene.maintenance, "ben") as ben:
-        sale = item(ben, f"Utility hands you {pack}. One rule comes with it.")
+        sale = item(ben, f"Accept {pack} from Utility, as its new owner? One rule comes with it.")
         expect(sale).to_contain_text(f"“Order 4711 {MARKUP}”")
         scene.check(ben, "inbox")
-        press(sale, "Approve…")
-        proof = scene.confirm(ben, "Approve", "health is at most 100", outcome="changes are made")
+        press(sale, "Accept…")
+        proof = scene.confirm(ben, "Accept", "health is at most 100", outcome="changes are made")
         expect(sale).to_have_count(0)
     assert "maintenance/ben" in proof
     assert as_admin(scene.maintenance, lambda ledger: ledger.twins.get(pack)).owner == "maintenance"

@@ -193,12 +193,12 @@ def buy_pack(pilot: Pilot, mirror: MirrorRun) -> None:
     """Ben approves in the inbox, while the node of his mirror crashes."""
     pilot.await_mirror_now()
     with launched() as chromium, browser_of(chromium, mirror, "ben", LAPTOP) as ben:
-        sale = ben.get_by_role("article").filter(has_text="Utility hands you pack-7.")
+        sale = ben.get_by_role("article").filter(has_text="Accept pack-7 from Utility")
         expect(sale).to_contain_text("“order 4711”")
-        press(sale, "Approve…")
+        press(sale, "Accept…")
         expect(dialog(ben)).to_contain_text("utility/warranty@1")
         with pilot.crashes.meanwhile("maintenance-1"):
-            sign(ben, "Approve", "changes are made")
+            sign(ben, "Accept", "changes are made")
         expect(sale).to_have_count(0)
 
 

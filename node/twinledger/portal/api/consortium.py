@@ -4,6 +4,7 @@ They show the newest height, also on later pages: the mirror keeps no earlier fo
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass, fields
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -24,6 +25,7 @@ from twinledger.mirror.reading.consortium import Fleet, ProposalDetail
 from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import After, Asker, Limit, escaping
 from twinledger.portal.api.responses import ProofOptions, describe, json_answer, page_answer
+from twinledger.portal.signing.conditions import Inspection, inspect
 from twinledger.twins.models import ModelRecord, model_key
 
 router: Final = APIRouter(tags=["Consortium"])
@@ -102,17 +104,34 @@ async def list_approvals(
     return await page_answer(asker.request, page)
 
 
-@router.get("/approvals/{number}", **describe(ApprovalDetail, proof=True))
+@dataclass(frozen=True, slots=True)
+class InspectedApproval(ApprovalDetail):
+    """An approval with its operations.
+
+    Attributes:
+        condition: The open alarms and values of the twins that it hands over or sells. Null if
+            there are none that you receive or may read all of, and once it has ended.
+    """
+
+    condition: Inspection | None
+
+
+@router.get("/approvals/{number}", **describe(InspectedApproval, proof=True))
 async def get_approval(asker: Asker, options: ProofOptions, number: _Number) -> Response:
     """Returns an approval with its operations and answers.
 
-    A proof has its record and signatures: not `rule_changes`, `attempt` or `obstacle`.
+    A proof has its record and signatures: not `rule_changes`, `attempt`, `obstacle` or `condition`.
     """
     query, stem = partial(approvals.get, number=number), f"approval-{number}"
     if not options.wanted:
-        return await json_answer(await asker.ask(query))
+        return await json_answer(await _inspected(asker, await asker.ask(query)))
     content, proof = await proving.prove_approval(asker.mirror, asker.identity, number, query)
-    return await options.proven(content, stem, proof)
+    return await options.proven(await _inspected(asker, content), stem, proof)
+
+
+async def _inspected(asker: Asker, approval: ApprovalDetail) -> InspectedApproval:
+    own = {each.name: getattr(approval, each.name) for each in fields(approval)}
+    return InspectedApproval(**own, condition=await inspect(asker.mirror, asker.identity, approval))
 
 
 @router.get("/models", **describe(Page[ModelRecord]))

@@ -1,9 +1,10 @@
 """The route that passes a signed transaction to the node. It needs no key at the mirror."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 
@@ -41,6 +42,7 @@ from twinledger.portal.api import write_warnings
 from twinledger.portal.api.dependencies import Asker, read_body
 from twinledger.portal.api.responses import BYTES, JSON, describe, json_answer
 from twinledger.portal.api.schemas import schema_of
+from twinledger.portal.signing.conditions import Seen, check_posted
 from twinledger.portal.web.errors import ErrorBody, body_of, status_of
 from twinledger.proofs import signed_transactions
 from twinledger.twins.access import READ_ALL
@@ -52,6 +54,10 @@ router: Final = APIRouter(tags=["Chain"])
 WAITING_S: Final = 30.0
 _FOLLOWING_S: Final = 5.0
 """How long a certified transaction's answer waits for the mirror to store its block."""
+_SEE_ALARMS: Final = (
+    "It was not sent. Read the approval, and post it again with its condition.seen as the parameter"
+    " seen. Or decline it."
+)
 _BODY_BYTES_MAX: Final = {
     JSON: 2 * TRANSACTION_BYTES_MAX + (64 << 10),
     BYTES: TRANSACTION_BYTES_MAX,
@@ -106,6 +112,13 @@ async def post_transaction(
             " (`committed`), or members have signed that block and the mirror has it (`certified`)."
         ),
     ] = Wait.COMMITTED,
+    seen: Annotated[
+        str | None,
+        Query(
+            description="If it approves a hand-over or a sale: that approval's `condition.seen`."
+            " Without it, any open alarm stops a hand-over, and a sale warns of it."
+        ),
+    ] = None,
 ) -> Response:
     """Sends a transaction that you have signed.
 
@@ -118,19 +131,21 @@ async def post_transaction(
     reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
     with await mirror.submissions.take(asker.identity, rate):
         media_type, content = await read_body(asker.request, _BODY_BYTES_MAX)
-        transaction, author, operations = await asyncio.to_thread(_parse, media_type, content)
+        transaction, authors, operations = await asyncio.to_thread(_parse, media_type, content)
         subjects = await asyncio.to_thread(access_log.subjects_of, operations)
         access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
         ledger = await mirror.follower.ledger()
-        await _guard(ledger, transaction, operations)
+        checking = partial(check_posted, mirror, asker.identity, authors, operations, Seen.of(seen))
+        alarms = await _guard(ledger, transaction, operations, checking)
         warnings, height = await _warnings(asker, operations)
+        warnings += tuple(alarms)
         warnings += tuple(await asyncio.to_thread(doubts, operations, ledger.now_us))
         try:
             status = await _send(await mirror.follower.ledger(), transaction, wait)
         except KeptOut as error:  # it is in no block, so it has no receipt
             return await json_answer(body_of(error), HTTPStatus.CONFLICT)
         except Rejected as error:
-            receipt = _disclosed(error.receipt, reader, author)
+            receipt = _disclosed(error.receipt, reader, authors[0])
             rejection = body_of(rejected(receipt)) | {"receipt": receipt}
             return await json_answer(rejection, HTTPStatus.CONFLICT)
         except LedgerError as error:
@@ -150,16 +165,22 @@ async def post_transaction(
             )
     if status.receipt.height <= height:  # it was posted before, and has been compared with itself
         warnings = ()
-    receipt = _disclosed(status.receipt, reader, author)
+    receipt = _disclosed(status.receipt, reader, authors[0])
     return await json_answer(
         Submission(transaction.id, status.stage, receipt, **reported(warnings))
     )
 
 
 async def _guard(
-    ledger: Ledger, transaction: SignedTransaction, operations: Sequence[Operation]
-) -> None:
-    """Refuses what the SDK would not sign, unless a node has it: that must get its receipt."""
+    ledger: Ledger,
+    transaction: SignedTransaction,
+    operations: Sequence[Operation],
+    check_alarms: Callable[[], Awaitable[list[Finding]]],
+) -> list[Finding]:
+    """Refuses what the SDK would not sign, unless a node has it: that must get its receipt.
+
+    It returns the warnings about alarms.
+    """
 
     def check() -> None:
         for each in operations:
@@ -168,10 +189,14 @@ async def _guard(
 
     try:
         await asyncio.to_thread(check)
-    except LedgerError:
+        return await check_alarms()
+    except LedgerError as error:
         status = await ledger.transaction(transaction.id, timeout_seconds=WAITING_S)
         if status.stage is Stage.UNKNOWN:
+            if error.code is Code.ALARM_UNSEEN:
+                raise LedgerError(error.code, error.detail, next_step=_SEE_ALARMS) from None
             raise
+        return []
 
 
 async def _warnings(
@@ -186,8 +211,10 @@ async def _warnings(
         return (Finding("NOT_CHECKED", text, Weight.NOTE),), 0
 
 
-def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequence[Operation]]:
-    """Returns a transaction, its first author and its operations. No node gets a forged one."""
+def _parse(
+    media_type: str, raw: bytes
+) -> tuple[SignedTransaction, Sequence[str], Sequence[Operation]]:
+    """Returns a transaction, its authors and its operations. No node gets a forged one."""
     if media_type == JSON:
         content = json_form.parse(raw.decode(errors="replace"))
         if isinstance(content, list) or (isinstance(content, dict) and "operation" in content):
@@ -200,10 +227,10 @@ def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequenc
     body = read_message(transaction_pb2.TransactionBody, signed.body, newer=True)
     if len(signed.signatures) > RANGES["max_authors"][1]:
         raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "no transaction may have so many")
-    author, *_ = signed_transactions.check(signed)
+    authors = signed_transactions.check(signed)
     # Without earlier deliveries: a refusal is the answer to this request, whatever others sent.
     parsed = SignedTransaction(transaction_id(signed.body), raw, body.expires_at_us, Deliveries())
-    return parsed, author, body.operations
+    return parsed, authors, body.operations
 
 
 async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:

@@ -25,7 +25,7 @@ from twinledger.portal.explorer.pages import (
     twins,
 )
 from twinledger.portal.explorer.pages import map as map_page
-from twinledger.portal.explorer.pages.acting import alarms, approvals, inbox
+from twinledger.portal.explorer.pages.acting import alarms, approvals, inbox, scan
 from twinledger.portal.explorer.visit import Visit
 
 _RESPONSE_S: Final = 60.0
@@ -44,6 +44,7 @@ async def _no_such_page(_visit: Visit) -> None:
 PAGES: Final = (
     Page("/", "Overview", overview.show),
     Page("/inbox", "Inbox", inbox.show),
+    Page(scan.PATH, "Inbox", scan.show),
     Page("/search", "", search.show),
     Page("/twins", "Twins", twins.show),
     Page("/twins/{twin}", "Twins", twin.show),

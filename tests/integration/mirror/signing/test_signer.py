@@ -266,7 +266,8 @@ def test_one_person_asks_for_approval_and_another_gives_it(rig):
     asked = rig.run(rig.signer.confirm(ana, rig.run(rig.signer.draft(ana, asking)))).receipt
     assert rig.read(twin_id).reported == {"flow": 1}
     approval = rig.run(rig.ledger.approvals.get(int(asked.events[-1].subject)))
-    draft = rig.run(rig.signer.draft(ben, agreements.approve(approval.number, approval.hash)))
+    action = agreements.approve(rig.mirror, approval.number, approval.hash, seen=None)
+    draft = rig.run(rig.signer.draft(ben, action))
     assert draft.plan.operations == (operations.approve(approval.number, approval.hash),)
     rig.run(rig.signer.confirm(ben, draft))
     assert rig.read(twin_id).reported == {"flow": 2}

@@ -124,9 +124,9 @@ def test_only_the_owner_is_said_to_hand_a_twin_over_and_nothing_hides_behind_tha
 
     assert inbox(mirrored, "maker/boss").approvals == [1]  # it may not read of the retirement
     assert inbox(mirrored, "maker/admin").approvals == [4, 2, 1]
-    assert of(1, "maker/boss") == "Utility hands you pack-7."
+    assert of(1, "maker/boss") == "Accept pack-7 from Utility, as its new owner?"
     assert of(2, "maker/admin") == "Utility asks you to approve 2 changes of pack-7."
-    assert of(3, "utility/admin") == "Maker asks you to hand over pack-7."
+    assert of(3, "utility/admin") == "Maker asks you for the ownership of pack-7."
     assert of(4, "maker/admin") == "tech (maker) asks you to approve a change of pack-7."
 
 

@@ -12,16 +12,16 @@ from itertools import islice
 from typing import Final
 
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.names import MemberName, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind, Receipt
 from twinledger.ledger.state import StateView
 from twinledger.node.services.rendering import twin_message
 from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.sources import UpdateLocation
-from twinledger.queries.handing_over import CONTAINS, Move, is_offered, moves_in
+from twinledger.queries.condition_rights import condition_rights
+from twinledger.queries.handing_over import CONTAINS, Move, moves_in
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins import custody, tallies
-from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.approvals import ApprovalRecord
 from twinledger.twins.private.contracts import series_read_by
@@ -55,7 +55,7 @@ def conditions(
     history, deadline = _History(state), time.thread_time() + SEARCH_SECONDS_MAX
     for position, move in enumerate(moves):
         twin = find_twin(state, move.twin_id)
-        if twin is None or (viewer := _viewer(visibility, approval, twin, move)) is None:
+        if twin is None or (viewer := condition_rights(visibility, approval, twin, move)) is None:
             continue
         condition = pb.TwinCondition(twin_id=twin.twin_id)
         if not move.container and position < _TWINS_WITH_VALUES_MAX and viewer.shows(twin):
@@ -71,33 +71,6 @@ def conditions(
         else:
             condition.parts_left.extend(islice(_parts_left(state, viewer, move, moves), _NAMES_MAX))
         yield condition
-
-
-@dataclass(frozen=True, slots=True)
-class _WithCustodian:
-    """A state in which a member has a twin."""
-
-    state: StateView
-    twin_id: TwinId
-    member: MemberName
-
-    def get(self, key: bytes) -> bytes | None:
-        if key == custody.custody_key(self.twin_id):
-            return custody.CustodyRecord(self.member, 0, "", 0).encode(b"")
-        return self.state.get(key)
-
-
-def _viewer(
-    visibility: Visibility[ChainReader], approval: ApprovalRecord, twin: TwinRecord, move: Move
-) -> Visibility[StateView] | None:
-    """Returns the rights by which the caller sees a twin's condition; None if it sees none."""
-    state, reader, time_us = visibility.state, visibility.reader, visibility.time_us
-    is_receiver = reader.member == move.receiver and reader.role in KEEPERS
-    if not (is_receiver and is_offered(state, approval, twin, move)):
-        return visibility if visibility.reads_all_of(twin.twin_id) else None
-    if move.is_sale:
-        return visibility
-    return Visibility(_WithCustodian(state, twin.twin_id, reader.member), reader, time_us)
 
 
 def _values(state: ChainReader, viewer: Visibility[StateView], twin: TwinRecord) -> Twin:

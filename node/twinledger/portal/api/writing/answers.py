@@ -36,6 +36,10 @@ _NEXT_STEPS: Final = {
     Code.SIGN_OFF_MISSING: _ASK,
     Code.PARTY_MISSING: _ASK,
     Code.APPROVAL_NOT_NEEDED: "Send the request without asking for approval.",
+    Code.PARTS_UNDECIDED: 'Say with "with_parts" whether they go with it.',
+    Code.NOT_CUSTODIAN: "Only its custodian can hand it over; /twins/ID/custody says who that is.",
+    Code.ALARM_UNSEEN: "Nothing was signed. Read the approval again, and send its condition.seen as"
+    ' "seen", with a "reservation" if you have one. Or decline it.',
     Code.EXPIRED: "It had no effect. Send the request again.",
 }
 """For the errors whose usual advice is about signing."""

@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import join, refuse, value_from_json
 from twinledger.ledger.untrusted import excerpt
 from twinledger.portal.api.schemas import DEFINITIONS, Schema, schema_of
+from twinledger.queries.handing_over import CONTAINS
 
 Values: TypeAlias = Mapping[str, CanonicalValue]
 
@@ -117,10 +118,53 @@ class NewCommand:
 
 @dataclass(frozen=True, slots=True)
 class NewOwner:
-    """The member that is asked to take a twin over, and why."""
+    """The member that is asked to become a twin's owner, and why.
+
+    Attributes:
+        keep_custody: Whether your member keeps the thing until a hand-over. It needs protocol 3.
+    """
 
     new_owner: str
     reason: str
+    keep_custody: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class NewCustodian:
+    """The member that is asked to take a twin's thing.
+
+    Attributes:
+        time: When it changed hands, as ISO 8601 with a zone. By default, when it is accepted.
+        time_us: The time in microseconds since 1970 instead.
+        note: A note, which every member can read.
+        photo: The name of a file of the twin, which a custodian may put below `custody/`.
+        with_parts: Whether the twins that it contains go with it. Needed if there are any.
+        relationship: The relationship from a twin to those that it contains.
+    """
+
+    receiver: str
+    time: str | None = None
+    time_us: int | None = None
+    note: str = ""
+    photo: str = ""
+    with_parts: bool | None = None
+    relationship: str = CONTAINS
+
+
+@dataclass(frozen=True, slots=True)
+class NewReport:
+    """The owner's word on a twin's custodian.
+
+    Attributes:
+        lost: True if it has lost the thing, and false if it does not answer.
+        time: When that was noticed, as ISO 8601 with a zone. By default, now.
+        time_us: The time in microseconds since 1970 instead.
+    """
+
+    lost: bool
+    reason: str
+    time: str | None = None
+    time_us: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,9 +184,17 @@ class AlarmsToClose:
 
 @dataclass(frozen=True, slots=True)
 class Approving:
-    """The `hash` of the approval, as you have read it."""
+    """The `hash` of the approval, as you have read it.
+
+    Attributes:
+        seen: Its `condition.seen`. Any other alarm then stops it. Without that, any open alarm
+            stops a hand-over, and a sale warns of it.
+        reservation: An objection that is recorded with your answer. It needs protocol 3.
+    """
 
     hash: bytes
+    seen: str | None = None
+    reservation: str = ""
 
 
 @dataclass(frozen=True, slots=True)

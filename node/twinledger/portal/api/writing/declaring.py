@@ -80,6 +80,11 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
     ),
     "approvers": (_SUBJECTS, "With `ask`: the subjects that must all approve instead."),
 }
+_MEANINGS_OF_OK: Final = {
+    HTTPStatus.OK: "It took effect.",
+    HTTPStatus.CREATED: "A dry run.",
+    HTTPStatus.ACCEPTED: "A dry run, or it needed no approval and took effect.",
+}
 _IN_PATH: Final = {
     "twin": ("The twin's id or own name, with `/` as `%2F`.", "pump-7"),
     "path": ("The name of the series.", "flow"),
@@ -193,7 +198,7 @@ def _request_body(body: Any, example: object, media_types: Sequence[str]) -> Sch
 def _responses(options: Sequence[str], success: HTTPStatus) -> dict[int | str, Schema]:
     refusal = Rejection | ErrorBody
     rows: dict[HTTPStatus, tuple[str, Any]] = {
-        HTTPStatus.OK: ("It took effect." if success is HTTPStatus.OK else "A dry run.", Written),
+        HTTPStatus.OK: (_MEANINGS_OF_OK[success], Written),
         HTTPStatus.CONFLICT: ("It had no effect. In a block, it has a `receipt`.", refusal),
         HTTPStatus.UNPROCESSABLE_ENTITY: ("The key was used for another request.", ErrorBody),
         HTTPStatus.GATEWAY_TIMEOUT: ("It may take effect.", UnknownOutcome | ErrorBody),

@@ -8,6 +8,7 @@ from urllib.parse import quote
 from fastapi import Response
 
 from twinledger.client import operations
+from twinledger.client.internal.writing import HandOverRequest
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
@@ -18,8 +19,9 @@ from twinledger.portal.api.writing.bodies import time_us_of
 from twinledger.portal.api.writing.declaring import write_route
 from twinledger.portal.api.writing.requests import IF_MATCH, Write
 from twinledger.portal.signing import actions
-from twinledger.portal.signing.actions import Action, agreements, patches, twins
+from twinledger.portal.signing.actions import Action, agreements, custody, patches, twins
 from twinledger.portal.signing.actions.merging import patch_of
+from twinledger.portal.web.principals import mirror_of
 
 router: Final = declaring.router
 
@@ -205,9 +207,45 @@ async def attach_file(write: Write, body: bytes) -> Response:
     status=HTTPStatus.ACCEPTED,
 )
 async def offer_twin(write: Write, body: bodies.NewOwner) -> Response:
-    """Asks another member to approve taking the twin over, with the rules that follow it."""
-    action = twins.transfer(write.twin_id, body.new_owner, expected_version=write.expected_version)
+    """Asks another member to approve becoming the twin's owner, with the rules that follow it."""
+    action = twins.transfer(
+        write.twin_id,
+        body.new_owner,
+        expected_version=write.expected_version,
+        keep_custody=body.keep_custody,
+    )
     return await _change(write, actions.ask_approval(action, body.reason))
+
+
+@write_route(
+    "POST /twins/{twin}/hand-over",
+    bodies.NewCustodian,
+    {"receiver": "carrier", "with_parts": True, "note": "dock 3"},
+    status=HTTPStatus.ACCEPTED,
+)
+async def hand_twin_over(write: Write, body: bodies.NewCustodian) -> Response:
+    """Asks another member to accept a thing that yours has. Its owner stays. It needs protocol 3.
+
+    After a report the owner can do so in the custodian's place. To itself, that takes effect at
+    once.
+    """
+    time_us, link = time_us_of("time", body.time, body.time_us), body.relationship
+    terms = time_us, body.note, body.with_parts, escape_relationship(link)
+    request = HandOverRequest(write.twin_id, body.receiver, *terms)
+    photo = body.photo and escape_path(body.photo)
+    return await _change(write, custody.hand_over(write.actor.identity, request, photo))
+
+
+@write_route(
+    "POST /twins/{twin}/custody-reports",
+    bodies.NewReport,
+    {"lost": True, "reason": "not on the truck"},
+)
+async def report_custodian(write: Write, body: bodies.NewReport) -> Response:
+    """Records, as the owner, that the custodian has lost the thing or does not answer."""
+    time_us = time_us_of("time", body.time, body.time_us)
+    action = custody.report(write.twin_id, body.reason, lost=body.lost, at=time_us)
+    return await _change(write, action)
 
 
 @write_route(
@@ -227,7 +265,9 @@ async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
 @write_route("POST /approvals/{number}/approve", bodies.Approving, {"hash": _HASH})
 async def approve(write: Write, body: bodies.Approving) -> Response:
     """Approves what you have read. The last approval that is needed executes it."""
-    return answer(await run(write, agreements.approve(write.number, body.hash)))
+    approval = mirror_of(write.request), write.number, body.hash
+    action = agreements.approve(*approval, seen=body.seen, reservation=body.reservation)
+    return answer(await run(write, action))
 
 
 @write_route("POST /approvals/{number}/decline", bodies.Declining, {"reason": "too worn"})

@@ -34,15 +34,19 @@ _ADVICE: Final = {
     ),
     Code.WRITES_NOT_GRANTED: "Whoever asked for it must ask again, and grant the rule's writes.",
     Code.ACCESS_DENIED: "Ask an admin of the twin's owner for the right to do this.",
+    Code.ALARM_UNSEEN: "Go back and look at it. Then accept, make a reservation, or refuse.",
     Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
+    Code.HAND_OVER_PENDING: "The receiver must refuse that offer, or its giver withdraw it.",
     Code.LOGIN_REQUIRED: "Reload the page, and log in again.",
     Code.NOT_APPROVABLE: "Make this change without the private value or file.",
     Code.NODES_NOT_READY: "Vote for it once those nodes are upgraded and running.",
+    Code.NOT_CUSTODIAN: "Only whoever has a thing can hand it over. Its page says who that is.",
     Code.NO_OPEN_ALARM: "Somebody has closed it meanwhile.",
     Code.OLD_SAMPLES_WOULD_COMMAND: (
         "Nothing was changed. Have the owner disable the rule meanwhile, or go back and choose"
         " “Go on” if the machine should act today."
     ),
+    Code.PARTS_UNDECIDED: "Open the form again, and say whether they go with it.",
     Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
     Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
     Code.SERIES_ERASED: "An admin of the twin's owner can begin the series again.",

@@ -56,6 +56,7 @@ async def confirm(
     within: str = "",
     samples: Sequence[wording.Row] = (),
     is_private: bool = False,
+    lead: Callable[[], object] | None = None,
 ) -> None:
     """Opens the confirmation of an action, above a form's dialog if there is one.
 
@@ -70,9 +71,10 @@ async def confirm(
         within: The time that a command's device has, from the moment of signing.
         samples: The readings that it records. If they are private, its operations lack them.
         is_private: Whether it corrects a private reading.
+        lead: Adds what matters most, above all else.
     """
     dialog = Dialog(visit.confirmation, title)
-    terms = title, verb, then, details, within, samples, is_private
+    terms = title, verb, then, details, within, samples, is_private, lead
     await _Confirmation(visit, dialog, *terms).prepare(action)
 
 
@@ -89,6 +91,7 @@ class _Confirmation:
     within: str
     samples: Sequence[wording.Row]
     is_private: bool
+    lead: Callable[[], object] | None
     _offered: Draft | None = field(default=None, init=False)
     _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
         default=None, init=False
@@ -128,6 +131,8 @@ class _Confirmation:
         elif self.samples:
             fate = f"This reading reaches every member. {fate}"
         with self._step(self.title):
+            if self.lead:
+                self.lead()
             with elements.line("You sign as "):
                 elements.text(words.authors([draft.identity]), "name")
                 elements.text(f". {fate}")

@@ -1,6 +1,7 @@
-"""The buttons with which a twin's page opens the forms, and the form that hands a twin over."""
+"""The buttons with which a twin's page opens the forms, and the form that gives it a new owner."""
 
 from functools import partial
+from typing import Final
 
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import is_series
@@ -16,6 +17,9 @@ from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import ask_approval
 from twinledger.portal.signing.actions.twins import transfer
 from twinledger.twins.access_rules import Permission
+from twinledger.twins.custody import custodian_of
+
+_CUSTODY_PROTOCOL: Final = 3
 
 
 def buttons(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights) -> None:
@@ -25,7 +29,7 @@ def buttons(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights) -> N
         ("Add a note or a photo", notes.open_form, allowed.allow(Permission.WRITE, "file")),
         ("Add a value", values.open_addition, may_write),
         ("Send a command", commands.open_form, commands.offered(model, allowed)),
-        ("Hand over", _open_handover, allowed.allow(Permission.TRANSFER, "")),
+        ("Change the owner", _open_transfer, allowed.allow(Permission.TRANSFER, "")),
     )
     if any(is_allowed for *_, is_allowed in offers):
         with Tag("div", "beside", role="group", aria_label="Change this twin"):
@@ -49,22 +53,33 @@ def _other_members(view: View, twin_id: str) -> dict[str, str]:
     return {it.name: it.name for it in consortium.current(view).members if it.name != owner}
 
 
-async def _open_handover(visit: Visit, twin_id: str) -> None:
+def _may_keep(view: View, twin_id: str) -> bool:
+    twin = view.twin(twin_id)
+    is_with_owner = custodian_of(view.state, twin) == twin.owner
+    return is_with_owner and consortium.protocol_in_force(view) >= _CUSTODY_PROTOCOL
+
+
+async def _open_transfer(visit: Visit, twin_id: str) -> None:
     async def submit(fields: forms.Fields) -> None:
         member, reason = fields.get("member", ""), forms.one_line(fields.get("reason", ""))
         if member not in members or not reason:
             raise inputs.missing("choose the new owner, and give a reason")
-        action = ask_approval(transfer(twin_id, member), reason)
-        await confirm(visit, f"Hand {twin_id} over to {member}", action, verb="Offer it")
+        sale = transfer(twin_id, member, keep_custody=fields.get("thing") == "stays")
+        action = ask_approval(sale, reason)
+        await confirm(visit, f"Transfer {twin_id} to {member}", action, verb="Offer it")
 
-    with inputs.dialog(visit, f"Hand over {twin_id}"):
+    with inputs.dialog(visit, f"Change the owner of {twin_id}"):
         if not (members := await visit.ask(_other_members, twin_id)):
             elements.empty("There is no other member.")
             return
+        may_keep = await visit.ask(_may_keep, twin_id)
         with inputs.form(submit):
             forms.select("New owner", "member", {"": "(choose)", **members}).set(required=True)
             forms.reason_area("Reason", required=True)
+            if may_keep:
+                options = {"": "goes to the new owner", "stays": "stays until it is handed over"}
+                forms.select("The thing itself", "thing", options)
             elements.note(
-                "The owner changes once the other member has approved. That ends the twin's public"
-                " page, if it has one. Private values and files keep their readers."
+                "The owner changes once the other member has approved. A printed label then shows"
+                " only what the new owner chooses. Private values and files keep their readers."
             )

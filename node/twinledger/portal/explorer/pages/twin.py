@@ -37,7 +37,7 @@ from twinledger.portal.explorer.pages import (
     twin_contents,
     twin_predictions,
 )
-from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, work_orders
+from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, custody, work_orders
 from twinledger.portal.explorer.pages.twin_charts import ValueChart
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
@@ -156,6 +156,7 @@ def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
 def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
     """Adds the cards that change with other twins, and ignore the slider."""
     return [
+        custody.Card(visit, twin_id, _FIRST_ON_PHONES).region,
         Region(
             "open work orders",
             lambda: visit.ask(work_orders.of_twin, twin_id),

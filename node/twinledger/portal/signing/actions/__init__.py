@@ -2,7 +2,7 @@
 
 An action takes effect by one transaction, apart from the recounts that a correction needs and the
 binding of a private series. This module has the general ones; `twins` and `patches` (with
-`merging`) change twins, and `agreements` answers other members.
+`merging`) change twins, `custody` hands them over, and `agreements` answers other members.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

@@ -6,21 +6,34 @@ from twinledger.client.internal.governing import acceptance, check_approval, pro
 from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.portal.signing import conditions
 from twinledger.portal.signing.actions import Action, present
 
 
-def approve(number: int, approval_hash: bytes) -> Action:
-    """Approves the approval that has this hash."""
+def approve(
+    mirror: Mirror, number: int, approval_hash: bytes, *, seen: str | None, reservation: str = ""
+) -> Action:
+    """Approves the approval that has this hash. `seen` is from the `Inspection` shown."""
+    mark = conditions.Seen.of(seen)
+
+    async def answer(ledger: Ledger, *, dry_run: bool) -> TransactionReceipt | None:
+        await conditions.check_before_signing(mirror, ledger, number, mark)
+        height = mark.height if mark else None
+        answered = await ledger.approvals.approve(
+            number, approval_hash, dry_run=dry_run, seen=height, reservation=reservation
+        )
+        return answered.receipt
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        await ledger.approvals.approve(number, approval_hash, dry_run=True)
-        return [operations.approve(number, approval_hash)]
+        await answer(ledger, dry_run=True)
+        return [operations.approve(number, approval_hash, reservation)]
 
     async def send(ledger: Ledger) -> TransactionReceipt:
-        return present((await ledger.approvals.approve(number, approval_hash)).receipt)
+        return present(await answer(ledger, dry_run=False))
 
     async def trial(ledger: Ledger) -> Simulation | None:
-        return (await ledger.approvals.preview(number)).simulation
+        return (await ledger.approvals.preview(number, conditions=False)).simulation
 
     return Action(build, send, trial)
 

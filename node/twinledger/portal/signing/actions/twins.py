@@ -294,11 +294,15 @@ def attach_all(
     return Action(build)
 
 
-def transfer(twin_id: str, new_owner: str, *, expected_version: int | None = None) -> Action:
-    """Hands a twin over with the rules that follow it. It works only through `ask_approval`."""
+def transfer(
+    twin_id: str, new_owner: str, *, expected_version: int | None = None, keep_custody: bool = False
+) -> Action:
+    """Transfers a twin with the rules that follow it. It works only through `ask_approval`."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         sale = escape_twin_id(twin_id), new_owner, None, expected_version
-        return [await transferring(session_of(ledger), *sale, None)]
+        operation = await transferring(session_of(ledger), *sale, None)
+        operation.transfer_twin.keeps_custody = keep_custody
+        return [operation]
 
     return Action(build)

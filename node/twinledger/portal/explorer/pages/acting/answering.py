@@ -14,15 +14,16 @@ from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import advice, forms, wording
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.dialogs import Dialog
+from twinledger.portal.explorer.pages.acting import offers
+from twinledger.portal.explorer.pages.acting.offers import Condition, twins_text
 from twinledger.portal.explorer.pages.rules import explanation_of, text_and_sentences
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.reading import find_twin
 
 _RULES_MAX: Final = 25
-_TWINS_MAX: Final = 5
 
 
 class Following(NamedTuple):
@@ -54,7 +55,7 @@ def add_following(listed: list[Following]) -> None:
         with elements.line(classes="entry"), elements.line(classes="grows stack close"):
             with elements.line():
                 elements.rule_link(each.name, "name")
-                elements.text(f" comes with {_twins_text(each.twin_ids)}")
+                elements.text(f" comes with {twins_text(each.twin_ids)}")
             if each.version is None:
                 elements.line("The ledger has no such rule.", "attention")
             else:
@@ -64,13 +65,10 @@ def add_following(listed: list[Following]) -> None:
         elements.line(f"The REST interface lists {more}.", "entry attention")
 
 
-def _twins_text(twin_ids: list[str]) -> str:
-    rest = len(twin_ids) - _TWINS_MAX
-    return listing(twin_ids[:_TWINS_MAX]) + (f", and {rest:,} more" if rest > 0 else "")
-
-
 def headline(view: View, approval: ApprovalDetail) -> str:
-    """Returns `Carmaker hands you pack-7. One rule comes with it.`, or another short summary."""
+    """Returns `Accept box-5 from Maker?`, or another short summary."""
+    if question := offers.question(view, approval):
+        return question
     asker, own = member_of(approval.asked.authors[0]), view.reader.member
     transfers = [each.transfer_twin for each in approval.operations]
     new_owners, twin_ids = {it.new_owner for it in transfers}, [it.twin_id for it in transfers]
@@ -78,26 +76,30 @@ def headline(view: View, approval: ApprovalDetail) -> str:
     # Anybody can ask for a transfer, and must not pass for the owner by that.
     twins = [find_twin(view.state, TwinId(it)) if it in known else None for it in twin_ids]
     owners, lead = {each and each.owner for each in twins}, wording.capital(asker)
-    if owners == {asker} and new_owners == {own}:
-        text = f"{lead} hands you {_twins_text(twin_ids)}."
-        if count := len({name for each in transfers for name in each.rules}):
-            text += " One rule comes" if count == 1 else f" {count:,} rules come"
-            text += " with it." if len(twin_ids) == 1 else " with them."
-        return text
     if owners == {own} and new_owners == {asker}:
-        return f"{lead} asks you to hand over {_twins_text(twin_ids)}."
-    subject = f" of {_twins_text([*approval.twins])}" if approval.twins else ""
+        return f"{lead} asks you for the ownership of {twins_text(twin_ids)}."
+    subject = f" of {twins_text([*approval.twins])}" if approval.twins else ""
     changes = "a change" if approval.operation_count == 1 else f"{approval.operation_count} changes"
     lead = words.authors(approval.asked.authors) if asker == own else lead
     return f"{lead} asks you to approve {changes}{subject}."
 
 
-def buttons(visit: Visit, approval: ApprovalDetail) -> None:
-    """Adds Approve and Decline, if the mirror signs for this visit."""
-    if can_sign(visit.request):
+def buttons(visit: Visit, approval: ApprovalDetail, condition: Condition | None) -> None:
+    """Adds the answers, if the mirror signs for this visit. `condition` is the one on the page."""
+    if not can_sign(visit.request):
+        return
+    approve = partial(_approve, visit, approval, condition)
+    if condition is None or not condition.question:
         with elements.line(classes="beside"):
-            elements.button("Approve…", partial(_approve, visit, approval), "button primary")
+            elements.button("Approve…", approve, "button primary")
             elements.button("Decline…", partial(_decline, visit, approval))
+        return
+    with elements.line(classes="beside decision"):
+        elements.button("Accept…", approve, "button primary")
+        elements.button("Refuse…", partial(_decline, visit, approval, "Refuse"))
+        if condition.takes_reservation:
+            reserve = partial(_reserve, visit, approval, condition)
+            elements.button("Accept with a reservation…", reserve)
 
 
 def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row], list[Following]]:
@@ -112,34 +114,60 @@ def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row]
     return headline(view, approval), rows, following(view, approval)
 
 
-async def _approve(visit: Visit, approval: ApprovalDetail) -> None:
+async def _approve(
+    visit: Visit, approval: ApprovalDetail, condition: Condition | None, reservation: str = ""
+) -> None:
     try:
         title, rows, listed = await visit.ask(_terms, approval)
     except LedgerError as error:
         with Dialog(visit.overlay, "Approve").body:
             advice.problem(error)
         return
+    is_offer = bool(condition and condition.question)
 
     def details() -> None:
-        wording.add_reason(approval.reason, approval.asked.authors[0])
-        elements.Tag("h3", text="What happens once enough have approved")
+        if not is_offer:
+            wording.add_reason(approval.reason, approval.asked.authors[0])
+            elements.Tag("h3", text="What happens once enough have approved")
         wording.add_rows(rows)
         add_following(listed)
         wording.add_exact(approval.operations, "The exact changes that you approve")
 
-    action = agreements.approve(approval.number, approval.hash)
-    await confirm(visit, title, action, verb="Approve", details=details)
+    seen = condition.inspection.seen if condition else None
+    action = agreements.approve(
+        visit.mirror, approval.number, approval.hash, seen=seen, reservation=reservation
+    )
+    lead = partial(offers.add_alarms, condition) if condition else None
+    verb = "Accept" if is_offer else "Approve"
+    await confirm(visit, title, action, verb=verb, details=details, lead=lead)
 
 
-def _decline(visit: Visit, approval: ApprovalDetail) -> None:
+def _reserve(visit: Visit, approval: ApprovalDetail, condition: Condition) -> None:
+    async def submit(fields: forms.Fields) -> None:
+        if not (reservation := forms.one_line(fields.get("reason", ""))):
+            raise LedgerError(Code.BAD_REQUEST, "say what is wrong with it")
+        await _approve(visit, approval, condition, reservation)
+
+    title = "Accept with a reservation"
+    dialog = Dialog(visit.overlay, title)
+    dialog.ignore_outside_clicks()
+    with dialog.body:
+        dialog.heading(title)
+        with forms.form(submit):
+            forms.reason_area("What is wrong with it?", required=True)
+            elements.note("You take it all the same. Every member can read this, for good.")
+            forms.decision("Review", dialog.close)
+
+
+def _decline(visit: Visit, approval: ApprovalDetail, verb: str = "Decline") -> None:
     def details() -> None:
         elements.line(f"It asks to {approval.first_sentence}. You cannot approve it afterwards.")
 
     async def submit(fields: forms.Fields) -> None:
         action = agreements.decline(approval.number, forms.one_line(fields.get("reason", "")))
-        await confirm(visit, f"{title}?", action, verb="Decline", details=details)
+        await confirm(visit, f"{title}?", action, verb=verb, details=details)
 
-    title = f"Decline approval {approval.number}"
+    title = f"Decline approval {approval.number}" if verb == "Decline" else "Refuse the offer"
     dialog = Dialog(visit.overlay, title)
     with dialog.body:
         dialog.heading(title)

@@ -22,7 +22,8 @@ from twinledger.portal.explorer.acting import advice
 from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.pages import sentences
-from twinledger.portal.explorer.pages.acting import answering
+from twinledger.portal.explorer.pages.acting import answering, offers
+from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording.operations import subject_phrase
 from twinledger.proofs.wording.phrases import plural
@@ -110,9 +111,10 @@ def _status(approval: ApprovalSummary) -> None:
 
 
 def open_on(view: View, twin_id: str) -> Page[ApprovalSummary]:
-    """Returns a twin's newest open approvals, which compare equal until they change."""
+    """Returns a twin's newest open approvals but hand-overs. They compare equal until changed."""
     page = queries.page(view, only_open=True, twin_id=twin_id, limit=_ON_A_TWIN)
-    return Page(page.items, page.next and "more", 0)
+    items = tuple(each for each in page.items if not offers.is_hand_over(view, each.number))
+    return Page(items, page.next and "more", 0)
 
 
 def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
@@ -134,10 +136,13 @@ def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
 async def show_approval(visit: Visit) -> None:
     """Fills the page of one approval, and keeps it up to date."""
     number = visit.number("approval") or 0
-    answer = await visit.ask(_with_rules, number)
-    region = Region(
-        "the approval", lambda: visit.ask(_with_rules, number), lambda each: _page(visit, *each)
-    )
+
+    async def load() -> tuple[ApprovalDetail, list[answering.Following], Condition | None]:
+        approval, following = await visit.ask(_with_rules, number)
+        return approval, following, await offers.condition_of(visit, approval)
+
+    answer = await load()
+    region = Region("the approval", load, lambda each: _page(visit, *each))
     region.draw(answer)
     visit.follow(region.keep_up)
 
@@ -147,7 +152,24 @@ def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering
     return approval, answering.following(view, approval)
 
 
-def _page(visit: Visit, approval: ApprovalDetail, following: list[answering.Following]) -> None:
+def _page(
+    visit: Visit,
+    approval: ApprovalDetail,
+    following: list[answering.Following],
+    condition: Condition | None,
+) -> None:
+    if condition and condition.question and approval.waits_for_you:
+        frame.heading(condition.question, above=frame.section("Inbox"))
+        _alarm(approval)
+        with elements.card(classes="stack close narrow"):
+            offers.add_condition(condition)
+            offers.add_terms(approval)
+            answering.buttons(visit, approval, condition)
+        if advice.why_no_buttons(visit):
+            _how_to_answer(visit, approval, condition)
+        with elements.details(f"All details of approval {approval.number}", "whole"):
+            _details(visit, approval, following, None, asks=False)
+        return
     asked = approval.asked
     subtitle = (
         f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
@@ -159,8 +181,27 @@ def _page(visit: Visit, approval: ApprovalDetail, following: list[answering.Foll
     with heading.actions:
         verifying.button(visit, claims.of_approval(visit, approval))
     _alarm(approval)
+    over = approval.operations[0].hand_over
+    if over.twin_id and approval.status is Standing.EXECUTED:
+        with elements.line(f"{capital(over.receiver)} has accepted ", "name"):
+            elements.link(over.twin_id, elements.address(f"/twins/{over.twin_id}"))
+            elements.text(".")
+    _details(visit, approval, following, condition, asks=approval.status is Standing.OPEN)
+
+
+def _details(
+    visit: Visit,
+    approval: ApprovalDetail,
+    following: list[answering.Following],
+    condition: Condition | None,
+    *,
+    asks: bool,
+) -> None:
     with frame.columns() as (wide, narrow):
         with wide:
+            if condition:
+                with elements.card("Condition"), elements.line(classes="stack close"):
+                    offers.add_condition(condition)
             with elements.card("Reason", "in the asker's words"):
                 elements.line(approval.reason, "exact")
             _operations(visit, approval)
@@ -168,8 +209,8 @@ def _page(visit: Visit, approval: ApprovalDetail, following: list[answering.Foll
                 with elements.card("Rules that come with the twin", "they will bind its new owner"):
                     answering.add_following(following)
             _rules(approval.rule_changes)
-            if approval.status is Standing.OPEN:
-                _how_to_answer(visit, approval)
+            if asks:
+                _how_to_answer(visit, approval, condition)
         with narrow:
             with elements.card("Who is asked", progress(approval)):
                 for seat in approval.seats:
@@ -253,11 +294,11 @@ def _signed(origin: Origin) -> None:
     elements.block_link(origin.height).classes("subtle")
 
 
-def _how_to_answer(visit: Visit, approval: ApprovalDetail) -> None:
+def _how_to_answer(visit: Visit, approval: ApprovalDetail, condition: Condition | None) -> None:
     if not (reason := advice.why_no_buttons(visit)):
         with elements.card("Your answer"):
             if approval.waits_for_you:
-                answering.buttons(visit, approval)
+                answering.buttons(visit, approval, condition)
             else:
                 elements.line("It waits for no answer of yours.", "quiet")
         return

@@ -17,11 +17,21 @@ from twinledger.portal.explorer import elements, frame, words
 from twinledger.portal.explorer.acting import advice, waiting, wording
 from twinledger.portal.explorer.acting.waiting import Waiting
 from twinledger.portal.explorer.pages import members, rules
-from twinledger.portal.explorer.pages.acting import alarms, answering, approvals, work_orders
+from twinledger.portal.explorer.pages.acting import (
+    alarms,
+    answering,
+    approvals,
+    offers,
+    scan,
+    work_orders,
+)
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.queries.handing_over import moves_in
 
 _ROWS_MAX: Final = 6
+_INSPECTED_MAX: Final = 6
+"""Each costs the node a search. Further twins that change hands are answered on their own page."""
 _SENTENCE_MAX: Final = 400
 _FAILED_US: Final = 7 * DAY_US
 _LISTS: Final = {
@@ -39,6 +49,7 @@ class _Asked(NamedTuple):
     approval: ApprovalDetail
     headline: str
     rows: list[wording.Row]
+    condition: offers.Condition | None = None
 
 
 class _Items(NamedTuple):
@@ -79,10 +90,23 @@ def _asked(view: View, approval: ApprovalDetail) -> _Asked:
     return _Asked(approval, answering.headline(view, approval), rows)
 
 
+async def _load(visit: Visit) -> _Items:
+    items = await visit.ask(_items)
+    moving = [n for n, each in enumerate(items.asked) if moves_in(each.approval.operations)]
+    for position in moving[:_INSPECTED_MAX]:
+        condition = await offers.condition_of(visit, items.asked[position].approval)
+        items.asked[position] = items.asked[position]._replace(condition=condition)
+    return items
+
+
 async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
-    frame.heading("Inbox", f"Everything that waits for {words.authors([visit.identity])}.")
-    region = Region("the inbox", lambda: visit.ask(_items), lambda each: _draw(visit, each))
+    subtitle = f"Everything that waits for {words.authors([visit.identity])}."
+    heading = frame.heading("Inbox", subtitle)
+    if await visit.ask(consortium.protocol_in_force) >= offers.PROTOCOL:
+        with heading.actions:
+            elements.link("Take over an item", scan.PATH, "button")
+    region = Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each))
     await region.reload()
     visit.follow(region.keep_up)
 
@@ -159,8 +183,17 @@ def _item(headline: str, address: str, reason: str = "") -> Iterator[None]:
 
 
 def _approval(visit: Visit, asked: _Asked) -> None:
-    approval = asked.approval
-    with _item(asked.headline, f"/approvals/{approval.number}", approval.reason):
+    approval, condition = asked.approval, asked.condition
+    address = f"/approvals/{approval.number}"
+    if condition and condition.question:
+        with _item(condition.question, address):
+            offers.add_condition(condition)
+            offers.add_terms(approval)
+            answering.buttons(visit, approval, condition)
+        return
+    with _item(asked.headline, address, approval.reason):
+        if condition:
+            offers.add_condition(condition)
         wording.add_rows(
             wording.Row(shortened(label, _SENTENCE_MAX), value and shortened(value, _SENTENCE_MAX))
             for label, value in asked.rows[:_ROWS_MAX]
@@ -171,7 +204,11 @@ def _approval(visit: Visit, asked: _Asked) -> None:
             f"Asked for by {words.authors(approval.asked.authors)}; {approvals.progress(approval)};"
             f" open until {words.moment(approval.expires_at_us)}"
         )
-        answering.buttons(visit, approval)
+        if condition is None and moves_in(approval.operations):
+            with elements.line():
+                elements.link("Look at it, and answer", address, "button primary")
+        else:
+            answering.buttons(visit, approval, condition)
 
 
 def _proposal(visit: Visit, detail: ProposalDetail) -> None:

@@ -1,0 +1,46 @@
+"""The actions on custody: a hand-over, and the owner's report. Names are in the ledger's form."""
+
+from twinledger.arguments.forms import Time
+from twinledger.client import Ledger, Operation
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import PlainReads
+from twinledger.client.internal.writing import HandOverRequest, handing_over, reporting, writer_of
+from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName, member_of
+from twinledger.portal.signing.actions import Action, ask_approval
+
+
+def hand_over(identity: IdentityName, request: HandOverRequest, photo: str = "") -> Action:
+    """Offers a twin to another member. An owner that takes it over itself needs no approval.
+
+    `identity` is the actor's, and `photo` the name of a file that the twin has.
+    """
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        _, changes = await handing_over(writer_of(ledger), request, (), None)
+        if photo:
+            first = changes[0].hand_over
+            first.photo, first.photo_version = photo, await _version(ledger, first.twin_id, photo)
+        return changes
+
+    if request.receiver == member_of(identity):
+        return Action(build)
+    return ask_approval(Action(build), request.note or "hand-over")
+
+
+async def _version(ledger: Ledger, twin_id: str, name: str) -> int:
+    twin, path = await PlainReads(session_of(ledger)).twin(twin_id, None), f"{FILE}/{name}"
+    for each in twin.contents:
+        if each.path == path and not each.erased:
+            return each.number
+    raise LedgerError(Code.CONTENT_NOT_FOUND, f"{path} of {twin_id}")
+
+
+def report(twin_id: str, reason: str, *, lost: bool, at: Time | None = None) -> Action:
+    """Records that a twin's custodian has `lost` it, or else does not answer."""
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        return [await reporting(writer_of(ledger), twin_id, reason, lost=lost, at=at)]
+
+    return Action(build)

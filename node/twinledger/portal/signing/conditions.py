@@ -1,0 +1,339 @@
+"""What a receiver is shown before it takes a twin, and the check that no alarm has come since.
+
+A node knows the ledger's alarms first, and whether some are hidden. Only the mirror knows their
+figures, and the alarms of private series and of totals. So both are asked, and `Seen` names both.
+"""
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
+
+from twinledger.client import Ledger, Operation, TwinCondition
+from twinledger.client.internal.connection import redirected, warn
+from twinledger.client.internal.writing import check_seen, sender_of
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json, refuse, value_to_json
+from twinledger.ledger.names import TwinId, member_of
+from twinledger.mirror.alarms import coverage
+from twinledger.mirror.alarms.answers import RaisedAlarm
+from twinledger.mirror.approvals import queries
+from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
+from twinledger.portal.signing import offered_alarms
+from twinledger.portal.signing.offered_alarms import Offered
+from twinledger.portal.signing.outcomes import wait_for_block
+from twinledger.proofs.wording.phrases import moment
+from twinledger.queries.handing_over import CONTAINS, moves_in
+from twinledger.twins.access_rules import EVENTS
+
+_ASKING_S: Final = 6.0
+_FOLLOWING_S: Final = 10.0
+_POSTED_MAX: Final = 8
+"""The approvals of one posted transaction that are checked."""
+_SEEN: Final = re.compile(r"([0-9]{1,18})-([0-9a-f]{16}|0)")
+_NO_ALARMS: Final = "0"
+_NO_NODE: Final = "The node did not answer, so values and some alarms are missing."
+_UNSEEN: Final = (
+    "Its rules can open alarms that only the readers of their series see, so there may be more."
+    " Ask the owner if that matters."
+)
+_UNCHECKED: Final = "The open alarms of what it hands over were not checked: {}."
+
+
+class Seen(NamedTuple):
+    """The alarms that were shown: the ledger's up to a block, and a hash of the mirror's."""
+
+    height: int
+    digest: str
+
+    @classmethod
+    def of(cls, text: str | None) -> "Seen | None":
+        """Reads `Inspection.seen`, or raises BAD_REQUEST."""
+        if text is None:
+            return None
+        if not (match := _SEEN.fullmatch(text)):
+            refuse("seen", "expected the condition.seen of the approval")
+        return cls(int(match[1]), match[2])
+
+
+@dataclass(frozen=True, slots=True)
+class OfferedValue:
+    """A property, or the latest sample of a public series.
+
+    Attributes:
+        key: Such as `reported/quality` or `telemetry/temperature`.
+    """
+
+    key: str
+    value: CanonicalValue
+    time_us: int
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the value keeps its type."""
+        return record_to_json(self, value=value_to_json(self.value))
+
+
+@dataclass(frozen=True, slots=True)
+class OfferedAlarm:
+    """The open alarms of one name.
+
+    Attributes:
+        time_us: The time of `newest`; without that, of the earliest.
+        newest: The newest, with its figures. Null if the mirror lacks it, or has dismissed it.
+    """
+
+    name: str
+    count: int
+    time_us: int
+    newest: RaisedAlarm | None
+
+
+@dataclass(frozen=True, slots=True)
+class OfferedTwin:
+    """The condition of a twin that changes hands. A receiver sees it as its custodian would.
+
+    Attributes:
+        container: The twin with which it goes as a part; else null. A part has no `values`.
+        has_hidden_alarms: Whether the ledger has open alarms of it that you may not read.
+        has_other_values: Whether values are left out, as large, private or hidden ones are.
+        parts_left: The twins that it contains, and that are not handed over with it.
+        stays_with: In a sale, the member that keeps the thing, if that is not the buyer.
+    """
+
+    twin_id: str
+    model: str
+    container: str | None
+    alarms: tuple[OfferedAlarm, ...]
+    has_hidden_alarms: bool = False
+    values: tuple[OfferedValue, ...] = ()
+    has_other_values: bool = False
+    parts_left: tuple[str, ...] = ()
+    stays_with: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Inspection:
+    """All that a receiver should see before it signs. It is not proven.
+
+    Attributes:
+        seen: Give it when you approve, to accept these alarms and no other.
+        warnings: Why there may be more alarms.
+    """
+
+    seen: str
+    twins: tuple[OfferedTwin, ...]
+    warnings: tuple[str, ...]
+
+
+async def inspect(mirror: Mirror, identity: str, approval: ApprovalDetail) -> Inspection | None:
+    """Returns the condition of what an open approval moves; None if the identity may see none."""
+    if approval.status is not Standing.OPEN or not moves_in(approval.operations):
+        return None
+    of_node = await _ask_node(mirror, identity, approval.number)
+    return await mirror.ask(identity, _inspection, approval.number, of_node)
+
+
+async def _ask_node(
+    mirror: Mirror, identity: str, number: int
+) -> Mapping[str, TwinCondition] | None:
+    """Returns the conditions whole, as the mirror may read them; None without an answer."""
+    try:
+        async with mirror.at_node(identity) as ledger:
+            with redirected(lambda _warning: None):
+                preview = await ledger.approvals.preview(number, timeout_seconds=_ASKING_S)
+    except LedgerError:
+        return None
+    if preview.conditions:
+        await wait_for_block(mirror, preview.alarm_height, coverage.WAIT_S)
+        await coverage.wait(mirror, identity)
+    return {each.twin_id: each for each in preview.conditions}
+
+
+def _inspection(
+    view: View, number: int, of_node: Mapping[str, TwinCondition] | None
+) -> Inspection | None:
+    offered, warnings = offered_alarms.of_approval(view, number)
+    if not offered:
+        return None
+    conditions = _disclosed(offered, of_node or {})
+    if len(conditions) < len({each.move.twin_id for each in offered}):
+        warnings.append(_NO_NODE)
+    if unchecked_us := max((it.unchecked_before_us or 0 for it in conditions.values()), default=0):
+        warnings.append(f"Hidden alarms from before {moment(unchecked_us)} were not looked for.")
+    if any(each.has_mirror_alarms for each in conditions.values()):
+        warnings.append(_UNSEEN)
+    height = max((each.alarm_height for each in conditions.values()), default=0)
+    twins = tuple(_twin(each, conditions.get(each.move.twin_id)) for each in offered)
+    return Inspection(f"{height}-{_digest(offered)}", twins, tuple(warnings))
+
+
+def _disclosed(
+    offered: Sequence[Offered], of_node: Mapping[str, TwinCondition]
+) -> dict[str, TwinCondition]:
+    """Returns the node's conditions without the alarms and parts that the reader may not see."""
+    conditions: dict[str, TwinCondition] = {}
+    links = {CONTAINS, *(each.move.relationship for each in offered)} - {""}
+    for move, _, rights, _ in offered:
+        twin_id = move.twin_id
+        if whole := of_node.get(twin_id):
+            alarms = tuple(
+                it for it in whole.alarms if rights.reads(twin_id, f"{EVENTS}/{it.name}")
+            )
+            parts = (
+                it for it in whole.parts_left if all(rights.relates(twin_id, x, it) for x in links)
+            )
+            conditions[twin_id] = replace(
+                whole,
+                alarms=alarms,
+                has_hidden_alarms=whole.has_hidden_alarms or len(alarms) < len(whole.alarms),
+                parts_left=tuple(parts),
+            )
+    return conditions
+
+
+def _twin(offered: Offered, condition: TwinCondition | None) -> OfferedTwin:
+    move, twin, rights, own = offered
+    alarms = {it.name: OfferedAlarm(it.name, count, it.time_us, it) for it, count in own}
+    model = twin.model if rights.shows(twin) else ""
+    result = OfferedTwin(move.twin_id, model, move.container or None, tuple(alarms.values()))
+    if condition is None:
+        return result
+    for each in condition.alarms:
+        alarms.setdefault(each.name, OfferedAlarm(each.name, each.count, each.first_us, None))
+    every = [*_values(condition)]
+    values = tuple(each for each in every if rights.reads(TwinId(twin.twin_id), each.key))
+    return replace(
+        result,
+        alarms=tuple(alarms.values()),
+        has_hidden_alarms=condition.has_hidden_alarms,
+        values=values,
+        has_other_values=len(values) < len(every)
+        or bool(condition.twin and condition.twin.partial),
+        parts_left=condition.parts_left,
+        stays_with=condition.stays_with,
+    )
+
+
+def _values(condition: TwinCondition) -> Iterator[OfferedValue]:
+    if twin := condition.twin:
+        for it in twin.properties:
+            yield OfferedValue(f"{it.section}/{it.path}", it.value, it.origin.effective_time_us)
+        yield from (OfferedValue(f"telemetry/{x.name}", x.value, x.latest_us) for x in twin.series)
+
+
+def _digest(offered: Sequence[Offered]) -> str:
+    """A height would not do: a private alarm can be found after the alarms of later blocks."""
+    alarms = sorted(
+        (it.twin_id, it.name, count, it.origin.height) for x in offered for it, count in x.alarms
+    )
+    return hashlib.sha256(repr(alarms).encode()).hexdigest()[:16] if alarms else _NO_ALARMS
+
+
+def _check_mirror(view: View, number: int, member: str, seen: Seen | None) -> list[Finding]:
+    """Does for the mirror's alarms what the SDK's `check_seen` does for the ledger's."""
+    offered, warnings = offered_alarms.of_approval(view, number)
+    findings = [Finding("NOT_CHECKED", each, Weight.NOTE) for each in warnings]
+    if seen and seen.digest == _digest(offered):
+        return findings
+    for move, _, _, alarms in (each for each in offered if each.move.receiver == member):
+        if alarms and (seen or not move.is_sale):
+            text = " ".join(each.summary for each, _ in alarms)
+            raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."))
+        findings += [
+            Finding("ALARM_OPEN", f"There is an open alarm for {it.summary}", twin=move.twin_id)
+            for it, _ in alarms
+            if not it.firings  # `check_seen` warns of the others
+        ]
+    return findings
+
+
+async def _catch_up(
+    mirror: Mirror, ledger: Ledger, identity: str, number: int, members: set[str]
+) -> tuple[set[str], list[Finding]]:
+    """Returns those members that take twins by an approval, once the mirror's alarms are current.
+
+    Raises:
+        LedgerError: MIRROR_NOT_READY if they stay behind, unless the twins are only sold.
+    """
+    moves, is_current = await mirror.ask(identity, offered_alarms.moves_of, number), False
+    if moves is None:  # it may be very new
+        is_current = await wait_for_block(mirror, await ledger.linearize(), _FOLLOWING_S)
+        moves = await mirror.ask(identity, offered_alarms.moves_of, number)
+    if moves is None:
+        text = f"Approval {number} was not checked for open alarms: this mirror does not show it."
+        return set(), [Finding("NOT_CHECKED", text, Weight.NOTE)]
+    if not (taken := [each for each in moves if each.receiver in members]):
+        return set(), []
+    takers, why = {each.receiver for each in taken}, "the mirror is behind"
+    if is_current or await wait_for_block(mirror, await ledger.linearize(), _FOLLOWING_S):
+        await coverage.wait(mirror, identity)
+        return takers, []
+    if not all(each.is_sale for each in taken):
+        raise LedgerError(Code.MIRROR_NOT_READY, f"{why}, and so cannot tell the open alarms")
+    return takers, [Finding("NOT_CHECKED", _UNCHECKED.format(why), Weight.NOTE)]
+
+
+async def check_before_signing(
+    mirror: Mirror, ledger: Ledger, number: int, seen: Seen | None
+) -> None:
+    """Raises ALARM_UNSEEN, or warns, for the mirror's alarms. The SDK checks the ledger's."""
+    identity = sender_of(ledger).signer().identity
+    takers, findings = await _catch_up(mirror, ledger, identity, number, {member_of(identity)})
+    for member in takers:
+        findings += await mirror.ask(identity, _check_mirror, number, member, seen)
+    warn(findings)
+
+
+async def check_posted(
+    mirror: Mirror,
+    identity: str,
+    authors: Sequence[str],
+    operations: Sequence[Operation],
+    seen: Seen | None,
+) -> list[Finding]:
+    """Checks a transaction that its authors have signed themselves, as far as an identity may see.
+
+    Raises:
+        LedgerError: ALARM_UNSEEN or MIRROR_NOT_READY.
+    """
+    members, findings = {each.partition("/")[0] for each in authors}, []
+    every = (it for each in operations for it in (each, *each.ask_approval.operations))
+    if any(each.hand_over.receiver in members for each in every):
+        why = "that is done only when a receiver approves an offer"
+        findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
+    numbers = sorted({each.approve.approval for each in operations if each.HasField("approve")})
+    if numbers[_POSTED_MAX:]:
+        text = f"Only {_POSTED_MAX} of its approvals were checked for open alarms."
+        findings.append(Finding("NOT_CHECKED", text))
+    for number in numbers[:_POSTED_MAX]:
+        ledger = await mirror.follower.ledger()
+        takers, notes = await _catch_up(mirror, ledger, identity, number, members)
+        findings += notes
+        if takers:
+            of_node = await _ask_node(mirror, identity, number)
+            findings += await mirror.ask(identity, _check_both, number, takers, of_node, seen)
+    return findings
+
+
+def _check_both(
+    view: View,
+    number: int,
+    takers: set[str],
+    of_node: Mapping[str, TwinCondition] | None,
+    seen: Seen | None,
+) -> list[Finding]:
+    operations = queries.get(view, number).operations
+    conditions = _disclosed(offered_alarms.of_approval(view, number)[0], of_node or {})
+    findings: list[Finding] = []
+    for member in takers:
+        findings += _check_mirror(view, number, member, seen)
+        findings += check_seen(operations, [*conditions.values()], member, seen and seen.height)
+    if any(it.receiver in takers and it.twin_id not in conditions for it in moves_in(operations)):
+        why = "the node did not answer, or you may not see them"
+        findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
+    return findings
