@@ -327,31 +327,28 @@ class Readers(Records):
         private, default = self.pay_for_series(m), self.default_of(twin)
         self.need_readers(m.readers, self.twin(m, m.twin_id)["owner"])
         new, old = Binding(twin["owner"], [*m.readers], m.keep_days, 0, END, self.height), {}
+        self.need_named(m, twin)
+        is_allowed = True  # the legs of all series are charged before the steps
         for name in m.series:
-            need(
-                any(self.some_may(self.authors, it, m.twin_id, name) for it in (WRITE, ADMINISTER))
-            )
-            if table := table_of(self.state, twin["model"]):
-                words, rest = content_at(table, name)
-                need(words[0] == "telemetry" and not rest)
             bindings = self.bindings(m.twin_id, name)
             current = [each for each in bindings if not each.ended and not each.closed]
             if [(it.named or it.readers, it.keep) for it in current] == [(new.readers, new.keep)]:
                 continue
-            need(m.replaces or not current)
+            is_allowed &= m.replaces or not current
             record = get(self.state, f"private/{m.twin_id}/telemetry/{name}")
-            need(not (record and m.as_of) or record["origin"]["height"] <= m.as_of)
+            is_allowed &= not (record and m.as_of) or record["origin"]["height"] <= m.as_of
             old[name] = self.bindings(m.twin_id, name)
             private["series"] += [] if bindings else [name]
             for each in bindings:
                 self.end(each)
             start = max([0] + [each.stop for each in bindings if not (each.erased and m.reopens)])
             added = second_legs.new_legs(self, m.twin_id, replace(new, start=start))
-            need(len(bindings := bindings + added) <= 256)
-            need(sum(not (each.sold or each.handed) for each in bindings) <= 100)
+            is_allowed &= len(bindings := bindings + added) <= 256
+            is_allowed &= sum(not (each.sold or each.handed) for each in bindings) <= 100
             self.put_bindings(m, private, name, bindings)
             for each in added:
                 self.use(private, each)
+        need(is_allowed)
         if old:
             if not private["number"]:
                 private["number"] = (get(self.state, "private-twins") or 0) + 1
@@ -363,6 +360,15 @@ class Readers(Records):
         for name, bindings in old.items():
             self.need_steps(m, name, bindings, private, default)
         return self.update(m.twin_id, twin, "SERIES_BOUND")
+
+    def need_named(self, m: Any, twin: Map) -> None:
+        for name in m.series:
+            need(
+                any(self.some_may(self.authors, it, m.twin_id, name) for it in (WRITE, ADMINISTER))
+            )
+            if table := table_of(self.state, twin["model"]):
+                words, rest = content_at(table, name)
+                need(words[0] == "telemetry" and not rest)
 
     def need_steps(self, m: Any, name: str, old: list[Binding], private: Map, default: Any) -> None:
         owner, size = self.record_of(m.twin_id)["owner"], self.size(m.twin_id)

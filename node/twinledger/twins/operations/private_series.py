@@ -446,8 +446,8 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
         for position, it in enumerate(series.bindings):
             if it.owner != owner or not (own := [*legs.losses(it, lost)]):
                 continue
-            named, gone = legs.unshared(it, lost)
-            after[position] = kept = replace(it, named=named)
+            standing, gone = legs.unshared(it, lost)
+            after[position] = kept = replace(it, named=standing)
             changed.add(it.collection)
             losses.update(own)
             if not gone:

@@ -43,7 +43,7 @@ class FormerTerms(NamedTuple):
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
-        *terms, custody = self
+        terms, custody = self[:5], self.custody
         return _CUSTODY_FORM.encode(custody, *terms) if custody else _FORM.encode(*terms)
 
     @classmethod

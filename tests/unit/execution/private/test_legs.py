@@ -2,11 +2,13 @@
 
 import pytest
 
-from tests.support.execution.chain import MAKER, SECOND_US, START_US, UTILITY, signer
+from tests.support.execution.chain import MAKER, SECOND_US, START_US, UTILITY, Chain, signer
 from tests.support.execution.legs import FOLLOWING, POLAR, SWIFT, hand, handing, with_carriers
 from tests.support.execution.protocol_2 import admitted
 from tests.support.execution.protocol_3 import THEM, US, bind, segment, slots
 from tests.support.execution.ruling import adopted, definition
+from tests.support.lengths import only_full
+from tests.support.reference.comparison import Both
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
@@ -49,7 +51,7 @@ def trip(chain):
 
 @pytest.mark.parametrize("is_bound_first", [True, False])
 def test_each_leg_is_for_its_custodian_whenever_the_series_was_bound(is_bound_first):
-    chain = with_carriers()
+    chain = with_carriers(Both)
     for step in [trip, lambda it: do(it, bind(*FOLLOWING))][:: -1 if is_bound_first else 1]:
         step(chain)
     assert takers(chain, 7, 8, 9, 10, 11, 12, 99) == ["", POLAR, POLAR, SWIFT, SWIFT, THEM, THEM]
@@ -58,7 +60,7 @@ def test_each_leg_is_for_its_custodian_whenever_the_series_was_bound(is_bound_fi
 
 
 def test_the_last_custodian_binds_and_sends_legs_that_it_cannot_read():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, op.set_private_model("Pump", ["custodian:operator", US]))
     do(chain, op.put_rule("pump", op.rule("custodian", [Permission.WRITE], path="telemetry")))
     trip(chain)
@@ -70,7 +72,7 @@ def test_the_last_custodian_binds_and_sends_legs_that_it_cannot_read():
 
 
 def test_a_segment_that_was_written_before_a_hand_over_must_be_written_again():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))
     written = segment(chain)
     hand(chain, "polar", at(8))
@@ -80,7 +82,7 @@ def test_a_segment_that_was_written_before_a_hand_over_must_be_written_again():
 
 
 def test_a_take_over_ends_the_leg_of_a_carrier_that_does_not_sign():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))
     hand(chain, "polar", at(8))
     do(chain, op.report_custody("pump", "polar", "silent", lost=False))
@@ -93,7 +95,7 @@ def test_a_take_over_ends_the_leg_of_a_carrier_that_does_not_sign():
 
 @pytest.mark.parametrize("is_sold", [False, True])
 def test_a_hand_over_from_before_a_change_of_readers_or_a_sale_cuts_the_ended_period(is_sold):
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))
     hand(chain, "polar", at(8))
     change = op.transfer_twin("pump", "maker") if is_sold else bind(US, replaces=True)
@@ -106,7 +108,7 @@ def test_a_hand_over_from_before_a_change_of_readers_or_a_sale_cuts_the_ended_pe
 
 
 def test_a_sale_ends_the_readers_of_the_seller_and_the_buyer_names_its_own():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))
     hand(chain, "polar", at(8))
     do(chain, op.transfer_twin("pump", "maker"), by=[UTILITY, MAKER])
@@ -118,7 +120,7 @@ def test_a_sale_ends_the_readers_of_the_seller_and_the_buyer_names_its_own():
 
 
 def test_unsharing_a_carrier_takes_its_legs_and_unsharing_the_custodian_takes_all():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind("custodian", THEM, US))
     trip(chain)
     do(chain, op.unshare_series("pump", ["flow"], [POLAR]))
@@ -130,7 +132,7 @@ def test_unsharing_a_carrier_takes_its_legs_and_unsharing_the_custodian_takes_al
 
 
 def test_no_leg_can_be_left_without_a_reader_of_the_owner():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     assert chain.outcome(bind("custodian")) == "BAD_READERS"
     assert chain.outcome(bind("custodian:pilot", US)) == "BAD_SUBJECT"
     do(chain, bind(*FOLLOWING))
@@ -138,14 +140,14 @@ def test_no_leg_can_be_left_without_a_reader_of_the_owner():
 
 
 def test_a_hand_over_does_not_bring_an_erased_series_back():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING), op.erase_series("pump", ["flow"]))
     trip(chain)
     assert takers(chain, 9, 99) == [None, None]
 
 
 def test_a_party_need_not_sign_a_hand_over_but_must_agree_that_custodians_read_no_more():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))
     body = "ends only with maker when telemetry.flow > 1 then raise hot"
     do(chain, *adopted(definition(body, "hot", 'model "Pump"')), by=[UTILITY, MAKER])
@@ -157,7 +159,7 @@ def test_a_party_need_not_sign_a_hand_over_but_must_agree_that_custodians_read_n
 
 
 def test_a_first_binding_looks_back_only_so_far_and_says_what_to_do():
-    chain = with_carriers()
+    chain = with_carriers(Both)
     for number in range(legs.PAST_MAX):
         hand(chain, ("polar", "swift")[number % 2], at(0) + number * SECOND_US)
     do(chain, bind(*FOLLOWING, series="heat"))
@@ -167,8 +169,9 @@ def test_a_first_binding_looks_back_only_so_far_and_says_what_to_do():
     assert takers(chain, 2, 12) == ["", THEM]
 
 
-def test_a_box_that_has_no_room_for_legs_is_still_handed_over_recorded_renamed_and_sold():
-    chain = with_carriers()
+@pytest.mark.parametrize("kind", [Chain, *only_full([Both])])
+def test_a_box_that_has_no_room_for_legs_is_still_handed_over_recorded_renamed_and_sold(kind):
+    chain = with_carriers(kind)
     do(chain, bind(*FOLLOWING))
     for number in range(legs.BINDINGS_MAX + 2):
         hand(chain, ("polar", "swift")[number % 2], at(0) + number * SECOND_US)

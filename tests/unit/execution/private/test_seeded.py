@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 import pytest
 
 from tests.support.execution.chain import SECOND_US, Chain, MemoryState
+from tests.support.execution.legs import LegTraffic
 from tests.support.execution.protocol_3 import slots
 from tests.support.execution.protocol_3_traffic import (
     OF_READERS,
@@ -19,24 +20,25 @@ from tests.support.ledger.wire import batch, record
 from tests.support.lengths import seeds
 from tests.support.reference.comparison import Both, append
 from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.state import Overlay
 from twinledger.queries.rebuilding import ByBlockTime, Update
 from twinledger.segments.judge import Judge
 from twinledger.segments.leaves import Leaf
 from twinledger.twins.operations.segments import committed_segments
 from twinledger.twins.private.days import DAYS, Day, SegmentEntry, chain_links, day_key
+from twinledger.twins.private.keys import ALL_HOURS
 from twinledger.twins.records import Origin
 from twinledger.twins.state_kinds import kind_of, twin_leaves
 from twinledger.v1.operation_pb2 import Operation
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("kind", [PrivateTraffic, LegTraffic])]
 
 
 @pytest.mark.parametrize("seed", seeds(2, 16))
-def test_both_implementations_agree_and_days_and_tallies_follow_from_blocks_and_records(seed):
+def test_both_implementations_agree_and_days_and_tallies_follow_from_blocks_and_records(kind, seed):
     chain, counted, links = prepared(Both()), Counter(), defaultdict(list)
-    traffic = PrivateTraffic(chain, seed)
+    traffic = kind(chain, seed)
     for _ in range(60):
         counted += append(chain, traffic.block(5))
         it = chain.newest
@@ -54,9 +56,9 @@ def test_both_implementations_agree_and_days_and_tallies_follow_from_blocks_and_
 
 
 @pytest.mark.parametrize("seed", seeds(1, 8))
-def test_a_twin_with_private_series_is_rebuilt_from_its_updates(seed):
+def test_a_twin_with_private_series_is_rebuilt_from_its_updates(kind, seed):
     chain = prepared(Chain())
-    traffic, folds = PrivateTraffic(chain, seed), {each: ByBlockTime(each) for each in TWINS}
+    traffic, folds = kind(chain, seed), {each: ByBlockTime(each) for each in TWINS}
     for twin_id, fold in folds.items():
         fold.models.update(chain.state.scan(b"compiled/"))
         create = Operation(create_twin={"twin_id": twin_id, "model": "Pump"})
@@ -92,10 +94,10 @@ def verdict(judge, state, entry, leaf):
 
 
 @pytest.mark.parametrize("seed", seeds(2, 12))
-def test_any_judge_on_any_later_state_gives_the_verdict_of_a_public_record(seed):
+def test_any_judge_on_any_later_state_gives_the_verdict_of_a_public_record(kind, seed):
     """A sold binding is compared with a chain on which its twin stayed as it was before."""
     chain = prepared(Chain())
-    traffic, public, unsold = PrivateTraffic(chain, seed), frozen(chain), {}
+    traffic, public, unsold = kind(chain, seed), frozen(chain), {}
     writers, kept, cases = [[traffic.anybody()] for _ in range(3)], {}, []
     for _ in range(50):
         height, time_us, new = chain.newest.header.height + 1, chain.now_us + SECOND_US, []
@@ -107,15 +109,16 @@ def test_any_judge_on_any_later_state_gives_the_verdict_of_a_public_record(seed)
                 if it.from_us <= sample[0] < it.to_us and not it.closed:
                     code = as_public(unsold.get(it.sold, public), twin_id, series, sample, by)
                 origin = Origin(bytes(32), (by[0].identity,), None, time_us, height, 0)
-                entry = SegmentEntry(1, bytes(48), 1, origin, bytes(32), False)
-                new.append((it.collection, entry, Leaf(slot, [sample[0]], [sample[1]]), code))
+                entry = SegmentEntry(1, bytes(48), ALL_HOURS, origin, bytes(32), False)
+                key = slot | sample[0] // HOUR_US % 24
+                new.append((it.collection, entry, Leaf(key, [sample[0]], [sample[1]]), code))
         steps = [traffic.step([*OF_TERMS, *OF_READERS]) for _ in range(2)]
         if any(each.HasField("transfer_twin") for each, _ in steps):
             unsold[height] = frozen(public)
         for each in (chain, public, *unsold.values()):
             hidden = () if each is chain else ("_series",)
             if each in unsold.values():
-                hidden += ("_twin", "_access_rule", "_sign_off")
+                hidden += ("_twin", "_access_rule", "_sign_off", "hand_over", "_custody")
             own = [step for step in steps if not step[0].WhichOneof("kind").endswith(hidden)]
             each.append(*[each.sign(operation, by=by) for operation, by in own], time_us=time_us)
         cases += new

@@ -7,6 +7,7 @@ import pytest
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.legs import FOLLOWING, handing
 from tests.support.execution.protocol_3 import slots
+from tests.support.lengths import only_full
 from tests.support.mirror.episodes import Watched, at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
@@ -47,7 +48,7 @@ WITHIN = [(40, 5.0), (60, 5.0), (65, 9.0), (80, 5.0), (85, 5.0), (90, 5.0)]
 BRIEF = [(40, 5.0), (60, 5.0), (85, 9.0), (90, 5.0), (110, 5.0)]
 
 
-@pytest.mark.parametrize("is_live", [True, False])
+@pytest.mark.parametrize("is_live", [True, *only_full([False])])
 @pytest.mark.parametrize(
     ("samples", "who", "reader", "alarms"),
     [

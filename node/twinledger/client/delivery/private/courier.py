@@ -174,6 +174,7 @@ class PrivateCourier:
         """Returns whether the first parcels are settled."""
         if count > _TOGETHER_MAX:
             detail = f"one transaction takes private samples of at most {_TOGETHER_MAX} days"
+            detail += ", where a day counts once for each list of readers"
             raise LedgerError(Code.TOO_LARGE, detail)
         parcels = [self.parcels[at] for at in range(count)]
         runs, terms = (
