@@ -1,6 +1,6 @@
 """`ledger.custody`: hands twins over, reads who has them, and records that one is lost."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +12,7 @@ from twinledger.arguments.names import LinkName, TwinName
 from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.approvals.reading import ApprovalReads
+from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Operation
@@ -22,8 +23,10 @@ from twinledger.client.records.approvals import EXPIRES_SECONDS, AskedApproval, 
 from twinledger.client.records.custody import Custody
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
+from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.errors import Code, LedgerError
@@ -32,10 +35,12 @@ from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.queries.handing_over import CONTAINS
 from twinledger.twins.access import CUSTODY_FILES
 from twinledger.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL, CustodyRecord
+from twinledger.twins.private.legs import legs_left
 
 PARTS_MAX: Final = 500
 """The parts that are looked for. An approval holds fewer, unless the limits were raised."""
 _SUFFIX_LENGTH_MAX: Final = 8
+_FEW_LEGS: Final = 10
 
 
 @frozen
@@ -193,8 +198,7 @@ async def handing_over(
         when = moment(first.hand_over.observed_at_us)
         raise LedgerError(Code.BAD_HAND_OVER_TIME, f"{when} is in the future")
     changes = [first]
-    if request.with_parts is not False:
-        changes += await _parts(writer, first, request, seconds)
+    changes += await _parts(writer, first, request, seconds)
     await _refuse_pending(writer, custody, {each.hand_over.twin_id for each in changes}, seconds)
     return custody, changes
 
@@ -228,7 +232,8 @@ async def _parts(
     for container in containers:  # the list grows
         twin = await writer.reads.twin(container, seconds)
         inside = [it.target_id for it in twin.relationships if it.name == name]
-        inside = [each for each in inside if each not in met]
+        inside = [each for each in inside if each not in met and request.with_parts is not False]
+        warn(_full_series(twin))
         if len(met) + len(inside) > PARTS_MAX and request.with_parts:
             detail = f"{whole.twin_id} has over {PARTS_MAX} parts; hand them over in groups"
             raise LedgerError(Code.APPROVAL_TOO_LARGE, detail)
@@ -245,6 +250,17 @@ async def _parts(
             )
             containers.append(part)
     return changes
+
+
+def _full_series(twin: Twin) -> Iterator[Finding]:
+    """Yields a warning for each private series that can soon give no custodian its leg."""
+    for series in twin.private_series:
+        if (left := legs_left(series, twin.private_series)) is not None and left < _FEW_LEGS:
+            text = (
+                f"{series.name} of {twin.id} has room for {plural(left, 'more leg')}. Custodians"
+                " after that cannot read it, so have its owner record under a new name."
+            )
+            yield Finding("SERIES_NEARLY_FULL", text, twin=twin.id, series=series.name)
 
 
 def _check_part(part: str, record: CustodyRecord | None, first: Operation) -> None:

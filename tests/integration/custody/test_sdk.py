@@ -7,6 +7,7 @@ import pytest
 from twinledger.client import Code, CustodyKind, LedgerError, LedgerWarning, Permission
 from twinledger.client import operations as op
 from twinledger.node.services.approvals import conditions
+from twinledger.twins.private import legs
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -164,6 +165,13 @@ def test_a_pallet_goes_with_all_that_it_contains_unless_somebody_else_has_a_part
     assert [holder(site, it) for it in (pallet, vial, gone, late)] == [*["polar"] * 3, "maker"]
     error = refusal(offer, site, POLAR, pallet, "swift", with_parts=True)
     assert f"{late}, which {pallet} contains, is with somebody else" in error.detail
+
+
+def test_a_giver_is_warned_before_a_series_has_no_room_for_further_legs(site, box, monkeypatch):
+    site.client().twins.record(box, {"speed": [(site.now, 80.0)]}, readers=["custodian"])
+    monkeypatch.setattr(legs, "BINDINGS_MAX", 4)
+    with pytest.warns(LedgerWarning, match=f"speed of {box} has room for 3 more legs"):
+        offer(site, DOCK, box, "polar", with_parts=False)
 
 
 def test_a_second_offer_waits_until_the_first_is_refused(site, box):

@@ -49,6 +49,14 @@ def resolved(named: Iterable[str], owner: str, custodian: str) -> tuple[str, ...
     return tuple(sorted(readers))
 
 
+def legs_left(series: PrivateSeries, every: Iterable[PrivateSeries]) -> int | None:
+    """Returns how many more custodians are sure to get a leg; None if the readers name none."""
+    if series.current is None or not series.current.named:
+        return None
+    collections = {it.collection for each in every for it in each.bindings if not it.sold}
+    return max(min(BINDINGS_MAX - len(series.bindings), _COLLECTIONS_MAX - len(collections)), 0)
+
+
 def _leg(it: SeriesBinding, custodian: str) -> SeriesBinding:
     return replace(it, readers=resolved(it.named, it.owner, custodian), custodian=custodian)
 
