@@ -11,7 +11,18 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import aged_plant, flood, graphs, old_samples, past, questions, replay, triggers, writes
+from . import (
+    aged_plant,
+    evidence,
+    flood,
+    graphs,
+    old_samples,
+    past,
+    questions,
+    replay,
+    triggers,
+    writes,
+)
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
@@ -20,6 +31,7 @@ PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "old-samples": old_samples.measure,
     "graphs": graphs.measure,
     "past": past.measure,
+    "evidence": evidence.measure,
     "aged-plant": aged_plant.measure,
     "triggers": triggers.measure,
     "writes": writes.measure,

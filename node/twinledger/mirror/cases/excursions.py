@@ -1,8 +1,9 @@
 """Builds the evidence for an alarm. A verifier needs all of it, so nothing is cut for size."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, func, select
 
@@ -55,6 +56,7 @@ def excursion_case(scope: Scope, prover: Prover, progress: OnProgress, ask: AskN
     building.add_readings(ask)
     building.add_clause()
     building.add_custody()
+    building.prove_states(progress)
     progress("Verifying the file", 0, 0)
     proof = building.computed() or building.stated()
     discloses = tuple(proof.proven.claim.facts["discloses"])
@@ -62,8 +64,19 @@ def excursion_case(scope: Scope, prover: Prover, progress: OnProgress, ask: AskN
     return Case(scope.twin_id, proof, notes)
 
 
+class _Wanted(NamedTuple):
+    """The keys to prove of one state: in the twin's tree, even if absent, and only if present."""
+
+    leaves: list[str]
+    values: list[bytes]
+    present: list[bytes]
+
+
 class _Building:
-    """The claim while it grows."""
+    """The claim while it grows. Its states are proven last, from the oldest to the newest.
+
+    An old state is derived from the blocks before it, and in that order each is read only once.
+    """
 
     def __init__(self, scope: Scope, prover: Prover) -> None:
         self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
@@ -78,7 +91,8 @@ class _Building:
         self._readings: list[Reading] = []
         self._hours: dict[int, PeriodRecord] = {}
         self._public, self._first_heights = b"", list[int]()
-        self._add_state(scope.newest)
+        self._wanted = defaultdict[int, _Wanted](lambda: _Wanted([], [], []))
+        self._last = self._wanted[scope.newest]
 
     def _main_series(self) -> str:
         """Returns the series that has the peak, or else another one that the clause reads."""
@@ -100,7 +114,20 @@ class _Building:
         return [us for us in self._layers[0].times_us if us >= self._period[0]]
 
     def _add_state(self, height: int, *keys: str) -> None:
-        self._draft.insist(self._draft.twin(height, self._id, keys))
+        self._wanted[height].leaves.extend(keys)
+
+    def prove_states(self, progress: OnProgress) -> None:
+        """Adds all that is wanted of each state."""
+        draft, count = self._draft, len(self._wanted)
+        for done, (height, wanted) in enumerate(sorted(self._wanted.items())):
+            progress("Proving the states", done, count)
+            draft.insist(draft.twin(height, self._id, wanted.leaves))
+            draft.insist(
+                draft.values(height, wanted.values) | draft.present(height, wanted.present)
+            )
+        if self._series and not draft.records("private"):
+            self._public, piece = draft.is_public(self._scope.newest, self._id, self._series)
+            draft.insist(piece)
 
     def _update(self, version: int) -> Row[Any] | None:
         row = readable.transaction(self._view, self._id, version)
@@ -117,15 +144,13 @@ class _Building:
         """Adds all samples of the period, with their corrections and some of their recordings."""
         if not self._series:
             return
-        draft, newest, key = self._draft, self._scope.newest, SERIES_PREFIX + self._series
-        keys = [*self._periods()]
-        draft.insist(totals := draft.values(newest, [it.encode() for it in keys]))
-        records = {slot.key: it.value for slot, it in totals.items() if slot.kind == "value"}
-        for each in keys:
-            if raw := records[each.encode()]:
-                self._hours[each.period.from_us] = hour = PeriodRecord.decode(raw)
+        key = SERIES_PREFIX + self._series
+        for each in self._periods():
+            self._last.values.append(each.encode())
+            if hour := readable.totals_at(self._view, each):
+                self._hours[each.period.from_us] = hour
                 revisions = range(1, hour.revisions + 1)
-                draft.insist(draft.values(newest, [correction_key(each, it) for it in revisions]))
+                self._last.present.extend(correction_key(each, it) for it in revisions)
         if (
             max(sum(it.samples for it in self._hours.values()), len(self._times_us()))
             > READINGS_MAX
@@ -134,11 +159,8 @@ class _Building:
         self._readings = self._samples()
         if key in readable.private_series_keys(self._view, self._id):
             self._add_private(ask)
-        else:
-            self._public, piece = draft.is_public(newest, self._id, self._series)
-            draft.insist(piece)
         if any(self._touches_an_end()):  # the record says whether there are readings beyond it
-            self._add_state(newest, key)
+            self._last.leaves.append(key)
         self._add_recordings()
 
     def _periods(self) -> Iterator[TotalsKey]:
@@ -168,7 +190,8 @@ class _Building:
             row.time_us >= from_us, row.time_us < to_us, row.height <= newest, readable.counts(row)
         )
         rows = sorted(self._view.rows(query), key=lambda it: (it[0] // HOUR_US, it[1], it[2]))
-        if len(rows) < sum(it.samples for it in self._hours.values()):
+        is_short = len(rows) < sum(it.samples for it in self._hours.values())
+        if is_short and self._view.history_from > 1:
             detail = "this mirror lacks older blocks, and with them readings of the period"
             raise LedgerError(Code.PRUNED, detail, next_step="Ask another member's mirror.")
         return [(it.time_us, readable.value_in(it)) for it in rows]
@@ -218,9 +241,8 @@ class _Building:
         if len(numbers) > ENTRIES_MAX:
             raise _too_large(f"over {ENTRIES_MAX:,} hand-overs")
         entries = [readable.custody_entry(view, self._id, it) for it in numbers]
-        keys = [entry_key(self._id, it) for it in numbers]
-        self._draft.insist(self._draft.values(newest, [custody_key(self._id)]))
-        self._draft.insist(self._draft.present(newest, keys))
+        self._last.values.append(custody_key(self._id))
+        self._last.present.extend(entry_key(self._id, it) for it in numbers)
         first = entries[0] if entries and entries[0].origin.height <= newest else None
         if first is None:
             self._add_owners(self._period[1], newest + 1)
@@ -228,7 +250,7 @@ class _Building:
             self._add_owners(min(first.since_us, self._period[1]), first.origin.height)
 
     def _add_owners(self, until_us: int, end_height: int) -> None:
-        opening = min([height_at(self._view, self._period[0]), *self._draft.state_heights])
+        opening = min([height_at(self._view, self._period[0]), *self._wanted])
         if (creation := self._update(1)) and creation.height > opening:
             opening = creation.height
             self._draft.insist(self._receipt(creation))
@@ -262,17 +284,15 @@ class _Building:
 
     def add_clause(self) -> None:
         """Adds the version, and what bound the twin when the readings were taken and recorded."""
-        draft, newest = self._draft, self._scope.newest
-        rule = split_version_name(self._found.rule)[0]
-        draft.insist(draft.values(newest, [version_key(self._found.rule), rule_key(rule)]))
+        newest, rule = self._scope.newest, split_version_name(self._found.rule)[0]
+        self._last.values.extend([version_key(self._found.rule), rule_key(rule)])
         by_date = min(height_at(self._view, self._start_us) + 1, newest)
         owners = readable.changes_of(self._view, self._id, readable.OWNER).c
         for height in {*self._first_heights, by_date}:
             query = select(owners.text).where(owners.written <= height)
             if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
-                self._add_state(height)
                 keys = [rule_key(rule), acceptance_key(rule, owner), followed_key(self._id)]
-                draft.insist(draft.present(height, keys))
+                self._wanted[height].present.extend(keys)
 
     def computed(self) -> Proof | None:
         """Returns the file from which a verifier computes what the mirror finds, if any."""
@@ -320,7 +340,8 @@ class _Building:
             detail = f"a verifier cannot evaluate {self._found.rule}, so it cannot prove no alarm"
             raise LedgerError(Code.BAD_REQUEST, detail, next_step="Ask for evidence of the period.")
         for era in (it for source in self._found.inputs.sources for it in source.eras[1:][-1:]):
-            self._add_state(era.height - 1)  # it shows that the model has changed
+            # This state shows that the model has changed.
+            self._draft.insist(self._draft.twin(era.height - 1, self._id))
         self._scope.choices.append(
             f"A verifier cannot evaluate {self._found.rule} for this period, so it will mark the"
             " figures as your word."

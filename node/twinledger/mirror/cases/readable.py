@@ -29,7 +29,7 @@ from twinledger.twins.custody import CustodyEntry, find_custody, load_entries
 from twinledger.twins.private.bindings import find_private_series, find_private_twin
 from twinledger.twins.private.collections import find_collection
 from twinledger.twins.rules.records import split_version_name
-from twinledger.twins.series.totals import TotalsKey
+from twinledger.twins.series.totals import PeriodRecord, TotalsKey
 
 BLOCKS: Final = schema.blocks.c
 """Everybody may read a block's header."""
@@ -197,6 +197,12 @@ def has_totals(view: View, key: TotalsKey) -> bool:
     """Returns whether a period of a series ever had a sample."""
     twin_id, series, _ = key
     return view.visibility.reads_series(twin_id, series) and bool(view.state.get(key.encode()))
+
+
+def totals_at(view: View, key: TotalsKey) -> PeriodRecord | None:
+    """Returns the newest totals of such a period."""
+    raw = view.state.get(key.encode()) if has_totals(view, key) else None
+    return PeriodRecord.decode(raw) if raw else None
 
 
 def samples(view: View, twin_id: TwinId, series: str, need: Need) -> Subquery:
