@@ -210,6 +210,7 @@ def test_a_program_that_knows_nothing_of_conditions_still_approves_a_sale(scene)
 
 
 @pytest.mark.full
+@pytest.mark.filterwarnings("ignore:the policy of")
 def test_an_alarm_of_a_private_series_stops_its_reader(scene):
     box, carrier = scene.box(), scene.carrier
     path = scene.offer(box)
@@ -273,6 +274,7 @@ def test_a_driver_scans_a_label_and_accepts_with_a_reservation(scene, chromium, 
         expect(ben.get_by_role("main")).to_contain_text("Maintenance has it since")
         expect(ben.get_by_role("main")).to_contain_text(f"“warm on arrival”“{MARKUP}”")
         look(ben, "custodian")
+        visit(ana, f"{scene.maker.mirror.url}/twins/{box}")
         take_back(ana)
 
 

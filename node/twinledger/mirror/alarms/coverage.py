@@ -3,7 +3,7 @@
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
@@ -20,6 +20,7 @@ from twinledger.mirror.episodes.stores import Head, private_store, read_head
 from twinledger.mirror.episodes.terms import unknown_before
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
 
 WAIT_S: Final = 3.0
@@ -78,6 +79,23 @@ def waits_for(view: View, height: int | None = None) -> int | None:
         heads = _heads(view, stores)
     is_near = any(it.height < height or 0 < it.unchecked <= _AWAITED_MAX for it in heads)
     return height if is_near else None
+
+
+def has_checked(view: View, height: int, twin_ids: Collection[str]) -> bool:
+    """Returns whether the alarms of some twins rest on all their readings up to a height."""
+    if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
+        return True
+    is_private = any(bindings.keys_of_twin(view, each) for each in twin_ids)
+    query = "SELECT twin_id FROM episode_tracks WHERE backlog != ''"
+    with opened_stores(view) as stores:
+        by_kind = {it.is_private: it for it in stores}
+        for kind in {False, is_private and not bindings.lacks_lake(view)}:
+            if (store := by_kind.get(kind)) is None or store.head.height < height:
+                return False
+            behind = all_rows(store.connection, query) if store.head.unchecked else []
+            if store.head.unchecked > len(behind) or any(it in twin_ids for (it,) in behind):
+                return False
+    return True
 
 
 async def wait(mirror: Mirror, identity: str) -> None:

@@ -4,8 +4,10 @@ A node knows the ledger's alarms first, and whether some are hidden. Only the mi
 figures, and the alarms of private series and of totals. So both are asked, and `Seen` names both.
 """
 
+import asyncio
 import hashlib
 import re
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
@@ -32,7 +34,9 @@ from twinledger.queries.handing_over import CONTAINS, moves_in
 from twinledger.twins.access_rules import EVENTS
 
 _ASKING_S: Final = 6.0
-_FOLLOWING_S: Final = 10.0
+_CHECKING_S: Final = 15.0
+"""How long an acceptance waits until the mirror has checked the newest readings."""
+_POLL_S: Final = 0.1
 _POSTED_MAX: Final = 8
 """The approvals of one posted transaction that are checked."""
 _SEEN: Final = re.compile(r"([0-9]{1,18})-([0-9a-f]{16}|0)")
@@ -42,7 +46,7 @@ _UNSEEN: Final = (
     "Its rules can open alarms that only the readers of their series see, so there may be more."
     " Ask the owner if that matters."
 )
-_UNCHECKED: Final = "The open alarms of what it hands over were not checked: {}."
+_UNCHECKED: Final = "Its twins may have open alarms that you have not seen: {}."
 
 
 class Seen(NamedTuple):
@@ -260,22 +264,33 @@ async def _catch_up(
     Raises:
         LedgerError: MIRROR_NOT_READY if they stay behind, unless the twins are only sold.
     """
-    moves, is_current = await mirror.ask(identity, offered_alarms.moves_of, number), False
+    moves = await mirror.ask(identity, offered_alarms.moves_of, number)
     if moves is None:  # it may be very new
-        is_current = await wait_for_block(mirror, await ledger.linearize(), _FOLLOWING_S)
+        await wait_for_block(mirror, await ledger.linearize(), coverage.WAIT_S)
         moves = await mirror.ask(identity, offered_alarms.moves_of, number)
     if moves is None:
         text = f"Approval {number} was not checked for open alarms: this mirror does not show it."
         return set(), [Finding("NOT_CHECKED", text, Weight.NOTE)]
-    if not (taken := [each for each in moves if each.receiver in members]):
-        return set(), []
-    takers, why = {each.receiver for each in taken}, "the mirror is behind"
-    if is_current or await wait_for_block(mirror, await ledger.linearize(), _FOLLOWING_S):
-        await coverage.wait(mirror, identity)
+    taken = [each for each in moves if each.receiver in members]
+    takers, is_sale = {each.receiver for each in taken}, all(each.is_sale for each in taken)
+    seconds, twin_ids = coverage.WAIT_S if is_sale else _CHECKING_S, {it.twin_id for it in taken}
+    if not taken or await _is_checked(mirror, await ledger.linearize(), twin_ids, seconds):
         return takers, []
-    if not all(each.is_sale for each in taken):
-        raise LedgerError(Code.MIRROR_NOT_READY, f"{why}, and so cannot tell the open alarms")
-    return takers, [Finding("NOT_CHECKED", _UNCHECKED.format(why), Weight.NOTE)]
+    why = "the mirror has not checked all readings"
+    if is_sale:
+        return takers, [Finding("NOT_CHECKED", _UNCHECKED.format(why), Weight.NOTE)]
+    raise LedgerError(Code.MIRROR_NOT_READY, f"it cannot tell the open alarms yet: {why}")
+
+
+async def _is_checked(mirror: Mirror, height: int, twin_ids: set[TwinId], seconds: float) -> bool:
+    until_s, own = time.monotonic() + seconds, mirror.follower.identity
+    if not await wait_for_block(mirror, height, seconds):
+        return False
+    while not await mirror.ask(own, coverage.has_checked, height, twin_ids):
+        if time.monotonic() > until_s:
+            return False
+        await asyncio.sleep(_POLL_S)
+    return True
 
 
 async def check_before_signing(
@@ -304,7 +319,7 @@ async def check_posted(
     members, findings = {each.partition("/")[0] for each in authors}, []
     every = (it for each in operations for it in (each, *each.ask_approval.operations))
     if any(each.hand_over.receiver in members for each in every):
-        why = "that is done only when a receiver approves an offer"
+        why = "they are checked only when a receiver approves an offer"
         findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
     numbers = sorted({each.approve.approval for each in operations if each.HasField("approve")})
     if numbers[_POSTED_MAX:]:

@@ -38,6 +38,7 @@ _ADVICE: Final = {
     Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
     Code.HAND_OVER_PENDING: "The receiver must refuse that offer, or its giver withdraw it.",
     Code.LOGIN_REQUIRED: "Reload the page, and log in again.",
+    Code.MIRROR_NOT_READY: "Try again in a moment. If it lasts, tell whoever runs this mirror.",
     Code.NOT_APPROVABLE: "Make this change without the private value or file.",
     Code.NODES_NOT_READY: "Vote for it once those nodes are upgraded and running.",
     Code.NOT_CUSTODIAN: "Only whoever has a thing can hand it over. Its page says who that is.",
