@@ -1,10 +1,11 @@
-"""The slowest blocks of the operations on private series, for `blocks`."""
+"""The slowest blocks of the operations of protocol 3, for `blocks`."""
 
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 from scripts.benchmark.chain import ADMIN, Chain
+from scripts.benchmark.hostile import custody
 from scripts.benchmark.hostile.filling import NAMES, Attack, append, each_member, many, signed
 from scripts.benchmark.hostile.protocol_2 import upgrade
 from twinledger.client import operations as op
@@ -23,7 +24,7 @@ _SERIES = [f"s{number}" for number in range(1_536)]
 def attacks(chain: Chain) -> Iterator[Attack]:
     """Has the members agree on protocol 3, and yields the attacks as the chain is ready."""
     upgrade(chain, 3)
-    for part in (_small_twins, _full_twins, _resold_twins, _days, _models):
+    for part in (_small_twins, _full_twins, _resold_twins, _days, _models, custody.attacks):
         yield from (replace(attack, kept=False) for attack in part(chain))
 
 
@@ -83,6 +84,7 @@ def _of_full_twins(name: str, twins: list[str], series: list[str]) -> Iterator[A
         "unshare": partial(op.unshare_series, series=series, readers=_TWO[1:]),
         "erase": partial(op.erase_series, series=series),
         "transfer": partial(op.transfer_twin, new_owner=NAMES[1]),
+        "hand over": partial(op.hand_over, giver=NAMES[0], receiver=NAMES[1]),
     }.items():
         made = [[build(each)] for each in twins]
         title, is_full = f"{verb}, {name} private twin", (verb, name) == ("bind", "deep")

@@ -10,9 +10,12 @@ from collections.abc import Iterator
 from functools import partial
 
 from tests.support.execution.approval_traffic import founded_later
-from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain
+from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, signer
+from tests.support.execution.contract_traffic import ContractTraffic, with_contracts
 from tests.support.execution.contracts import MINUTE_US, PAST_US, at, ruled, samples
-from tests.support.execution.protocol_2 import correcting, upgraded
+from tests.support.execution.custody_traffic import CustodyTraffic, loaded
+from tests.support.execution.legs import LegTraffic
+from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
 from tests.support.execution.protocol_3 import THEM, US, after, bind, next_seal, root_of, segment
 from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import adopt, adopted, definition
@@ -20,20 +23,27 @@ from tests.support.execution.second_edition_traffic import BODIES_OF_3
 from tests.support.execution.transactions import passing
 from tests.support.ledger.wire import create, delete_rule, put_rule, relate, set_, update
 from tests.support.reference.comparison import append, run_second_edition
+from tests.support.twins.every_operation import OF_CUSTODY
 from tests.unit.execution.recording_2 import RecordedWithWork, begun, expect
 from twinledger.client import Samples
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
+from twinledger.consortium.governance.changes import (
+    ChangeProtocol,
+    ChangeRules,
+    ReleaseSignOffs,
+    RemoveMember,
+)
 from twinledger.ledger.limits import DAY_US
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.reading import load_twin
 from twinledger.twins.series.corrections import SampleChange
 
 BOTH = [UTILITY, MAKER]
+THREE = ("utility", "maker", "gone")
 
 
-def run_traffic(chain: Chain, seed: int) -> None:
-    traffic = PrivateTraffic(prepared(chain), seed)
+def run_traffic(chain: Chain, seed: int, kind: type[PrivateTraffic] = PrivateTraffic) -> None:
+    traffic = kind(prepared(chain), seed)
     for _ in range(60):
         append(chain, traffic.block(5))
 
@@ -233,6 +243,62 @@ def run_registers(chain: Chain) -> None:
     expect(chain, "COMMITTED", *b)
 
 
+def run_custody_traffic(chain: Chain, seed: int) -> None:
+    for payload in CustodyTraffic(chain, seed).blocks(80):
+        append(chain, payload)
+
+
+def run_trip(chain: Chain) -> None:
+    """A pallet is accepted with a reservation, a box of it is lost, and both are sold."""
+    polar, swift = signer("polar/operator"), signer("swift/operator")
+    expect(chain, "COMMITTED", op.put_content("pallet", "file/custody/a.jpg", bytes(32), [US]))
+    fields = {"at": PAST_US, "giver": "utility", "receiver": "polar"}
+    pallet = op.hand_over("pallet", note="dock 3", photo="custody/a.jpg", photo_version=4, **fields)
+    box = op.hand_over("box", container="pallet", relationship="contains", **fields)
+    expect(chain, "BAD_HAND_OVER", box, by=[UTILITY, polar])
+    offer = asked(chain, pallet, box, parties=["member:polar"])
+    expect(chain, "COMMITTED", op.approve(offer.number, offer.hash, "lid dented"), by=[polar])
+    expect(chain, "NOT_CUSTODIAN", pallet, by=[UTILITY, polar])
+    onward = partial(op.hand_over, "box", "polar", "swift")
+    expect(chain, "BAD_HAND_OVER_TIME", onward(at=PAST_US - 1), by=[polar, swift])
+    lost = op.report_custody("box", "polar", "not on the truck", lost=True, at=chain.now_us)
+    expect(chain, "COMMITTED", lost, onward(), by=[UTILITY, swift])
+    expect(chain, "COMMITTED", op.transfer_twin("crate", "maker", keep_custody=True), by=BOTH)
+    back = op.hand_over("pallet", "polar", "utility")
+    expect(chain, "COMMITTED", back, by=[polar, UTILITY])
+    assert approving(chain, asked(chain, op.transfer_twin("pallet", "maker")), MAKER).committed
+
+
+def run_custody_too_early(chain: Chain) -> None:
+    """Nothing of custody counts under protocol 2."""
+    assert not any(each.receipt.consumed for each in chain.append(*map(chain.sign, OF_CUSTODY)))
+
+
+def run_contracts(chain: Chain, seed: int) -> None:
+    passing(with_contracts(chain), RemoveMember("gone"))
+    traffic = ContractTraffic(chain, seed)
+    for _ in range(60):
+        append(chain, traffic.block(5))
+
+
+def run_release(chain: Chain) -> None:
+    """A vote frees a sign-off from a removed member, and a contract is sold with its writes."""
+    parties = [US, THEM, "identity:gone/admin"]
+    after(op.put_sign_off("pump", op.sign_off(3, parties, [Permission.WRITE])), chain=chain)
+    passing(chain, RemoveMember("gone"))
+    expect(chain, "SIGN_OFF_MISSING", op.delete_sign_off("pump"), by=BOTH)
+    passing(chain, ReleaseSignOffs("gone"))
+    expect(chain, "COMMITTED", op.delete_sign_off("pump"), by=BOTH)
+    terms = "follows the twin ends only with maker protects results writes without a grant"
+    add, accept = adopted(definition(f"{terms} derive y = x", scope='twin "pump"'))
+    expect(chain, "WRITES_NOT_GRANTED", add, accept)
+    expect(chain, "COMMITTED", add, op.accept_rule("utility/rule", 1, grant_writes=True))
+    expect(chain, "COMMITTED", update("pump", set_("x", 1)))
+    expect(chain, "PARTY_MISSING", update("pump", set_("y", 2)))
+    sale = op.transfer_twin("pump", "maker", rules=["utility/rule@1"], grant_writes=True)
+    expect(chain, "COMMITTED", sale, by=BOTH)
+
+
 def chains() -> Iterator[dict[str, object]]:
     for name, chain, run in (
         ("traffic 0", RecordedWithWork(), partial(run_traffic, seed=0)),
@@ -258,6 +324,13 @@ def chains() -> Iterator[dict[str, object]]:
             )
             for seed in range(6)
         ],
+        ("trip", loaded(RecordedWithWork), run_trip),
+        ("custody too early", begun(), run_custody_too_early),
+        ("custody 0", loaded(RecordedWithWork), partial(run_custody_traffic, seed=0)),
+        ("custody 1", loaded(RecordedWithWork), partial(run_custody_traffic, seed=1)),
+        ("legs", begun(), partial(run_traffic, seed=0, kind=LegTraffic)),
+        ("contracts", begun(names=THREE), partial(run_contracts, seed=0)),
+        ("release", begun(names=THREE), run_release),
     ):
         run(chain)
         yield {"name": name, "genesis": chain.genesis.raw.decode(), "entries": chain.entries}

@@ -26,7 +26,7 @@ from twinledger.execution.results import Execution
 from twinledger.ledger.catalogue.private_series import PRIVATE_SERIES
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.wire import is_repeated
-from twinledger.v1 import private_series_pb2
+from twinledger.v1 import custody_pb2, private_series_pb2
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 FORMATS = Path(__file__).resolve().parents[3] / "docs" / "formats"
@@ -119,7 +119,11 @@ def test_the_ledger_derives_every_header_of_protocol_3_whose_chains_use_all_that
     events, outcomes, written, names = used_by(3)
     assert set([*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]) - events == set()
     assert {*PRIVATE_SERIES, "READERS_DIFFER", "TOO_MANY_SERIES"} - outcomes == set()
-    messages = private_series_pb2.DESCRIPTOR.message_types_by_name.values()
+    assert {"NOT_CUSTODIAN", "BAD_HAND_OVER", "BAD_HAND_OVER_TIME"} - outcomes == set()
+    assert {"Approve.reservation", "TransferTwin.keeps_custody"} - names == set()
+    assert {"TransferTwin.grants_writes", "Propose.release_sign_offs"} - names == set()
+    files = (private_series_pb2.DESCRIPTOR, custody_pb2.DESCRIPTOR)
+    messages = [message for each in files for message in each.message_types_by_name.values()]
     assert {f"{m.name}.{f.name}" for m in messages for f in m.fields} - names == set()
     tables = re.findall(r"(?s)key \(ASCII\).*?\n\n", (FORMATS / "protocol-3.md").read_text("utf-8"))
     records = set(re.findall(r"(?m)^\| `([a-z-]+)", "".join(tables)))
