@@ -146,6 +146,8 @@ async def _ask_node(
     mirror: Mirror, identity: str, number: int
 ) -> Mapping[str, TwinCondition] | None:
     """Returns the conditions whole, as the mirror may read them; None without an answer."""
+    if mirror.follower.progress.node is None:  # or each offer of an inbox would wait for it
+        return None
     try:
         async with mirror.at_node(identity) as ledger:
             with redirected(lambda _warning: None):

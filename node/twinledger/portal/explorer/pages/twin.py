@@ -156,7 +156,6 @@ def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
 def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
     """Adds the cards that change with other twins, and ignore the slider."""
     return [
-        custody.Card(visit, twin_id, _FIRST_ON_PHONES).region,
         Region(
             "open work orders",
             lambda: visit.ask(work_orders.of_twin, twin_id),
@@ -169,6 +168,7 @@ def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
             partial(alarms.twin_card, visit, twin_id),
             _FIRST_ON_PHONES,
         ),
+        custody.Card(visit, twin_id, _FIRST_ON_PHONES).region,
         Region(
             "open approvals",
             lambda: visit.ask(approvals.open_on, twin_id),
