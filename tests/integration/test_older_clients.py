@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.execution.contracts import ruled
 from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
@@ -27,6 +28,7 @@ from twinledger.client import (
 from twinledger.client.connection.warning import redirected
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
+from twinledger.node.services.before_protocol_3 import check_snapshot
 from twinledger.testing import TestLedger
 
 HOUR = (HOUR_US, HOUR_US + 3_600_000_000)
@@ -179,3 +181,50 @@ def test_it_cannot_erase_everything_while_a_private_series_would_stay(
         erase(everything=True)
     owner.submit(operations.erase_series("bed", ["pulse"]))
     erase(everything=True)
+
+
+@pytest.fixture(scope="module")
+def with_custodian(with_private_series: TestLedger) -> TestLedger:
+    ledger = with_private_series.client()
+    ledger.twins.create("door")
+    ledger.twins.create("crate", model="crate")
+    ledger.access.grant("door", "custodian", [Permission.WRITE], path="reported/open")
+    rule = operations.rule("custodian", [Permission.WRITE], path="reported/open")
+    ledger.submit(operations.put_fleet_rule("crate", rule), certified=True)
+    return with_private_series
+
+
+@pytest.mark.parametrize("twin", ["door", "crate"])
+def test_it_never_has_to_parse_a_rule_for_the_custodian(with_custodian, monkeypatch, twin: str):
+    def older(**options: Any):
+        files = {"profile": with_custodian.profile_file(), "identity": with_custodian.identity()}
+        return naming("2", monkeypatch, **files, **options)
+
+    def proof(twin_id: str):
+        keys = [f"twin/{twin_id}", f"policy/{twin_id}", "fleet/utility"]
+        with older() as ledger:
+            return ledger.prove(proofs.state([each.encode() for each in keys]))
+
+    assert proof("patient")
+    with pytest.raises(LedgerError, match=r"PROTOCOL_UNKNOWN.*custodian"):
+        proof(twin)
+    with older() as ledger:
+        assert [*ledger.twins.history(twin)][-1].withheld == (twin == "door")
+    with older(verify=False) as ledger:
+        policy = ledger.access.policy(twin)
+        assert (policy.partial, policy.rules, policy.fleet_rules) == (True, (), ())
+        decisions = ledger.access.explain(twin, "reported/open").decisions
+        (write,) = [each for each in decisions if each.permission is Permission.WRITE]
+        assert (write.allowed, write.rule.subject.text) == (True, "member:utility")
+        with pytest.raises(LedgerError, match=r"PROTOCOL_UNKNOWN.*custodian"):
+            ledger.access.fleet_rules()
+
+
+@pytest.mark.parametrize("put", [operations.put_rule, operations.put_fleet_rule])
+def test_an_older_mirror_does_not_start_from_a_rule_for_the_custodian(put):
+    chain = ruled(protocol=3)
+    chain.submit(put("pump", operations.rule("everyone", [Permission.READ], path="file/custodian")))
+    check_snapshot(chain.state)
+    chain.submit(put("pump", operations.rule("custodian", [Permission.READ])))
+    with pytest.raises(LedgerError, match=r"PROTOCOL_UNKNOWN.*custodian"):
+        check_snapshot(chain.state)

@@ -9,10 +9,15 @@ import pytest
 
 from tests.support.cli.user import until
 from tests.support.releases.programs import ROOT, Program, program
-from twinledger.client import Role, proofs
+from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
-from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
+from twinledger.consortium.governance.changes import (
+    ChangeProtocol,
+    ChangeRules,
+    ReleaseSignOffs,
+    RemoveMember,
+)
 from twinledger.testing import TestLedger
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
@@ -27,8 +32,9 @@ class Site(NamedTuple):
     old: Program
     folder: Path
 
-    def attempt(self, line: str) -> tuple[int, str]:
-        code, *texts = self.old.call("command", f"{line} --profile {self.net.profile_file()}")
+    def attempt(self, line: str, *identity: str) -> tuple[int, str]:
+        profile = self.net.profile_file(*identity)
+        code, *texts = self.old.call("command", f"{line} --profile {profile}")
         return code, "".join(texts)
 
     def run(self, *lines: str) -> str:
@@ -161,3 +167,126 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
             line = f"mirror status {options}"
             until(lambda: new.ask(line)[1][0].get("height") == height + 1, "the upgraded mirror")
             new.run(f"mirror check {options}")
+
+
+CARRIED = ("box", "door", "crate")
+CONTRACT = """rule cold for twin "bound" ends only with maker, polar
+protects readings, results, alarms writes without a grant
+when t > 8 then raise excursion(t) set quality = "bad"
+"""
+
+
+@pytest.fixture(scope="module")
+def carried(release, tmp_path_factory) -> Iterator[Site]:
+    """Polar has `box`. A rule names the custodian of `door`, and a fleet rule that of `crate`."""
+    folder = tmp_path_factory.mktemp("custody")
+    with (
+        TestLedger(["maker", "polar"], protocol=3) as net,
+        program(release, folder) as old,
+        redirected(lambda _: None),
+    ):
+        maker, polar = net.client(), net.client("polar/admin")
+        net.admit("maker/dock")
+        net.admit("polar/driver")
+        for twin in ("plain", "box", "door", "bound", "offered", "sold"):
+            maker.twins.create(twin, set={"a": 1})
+        maker.twins.create("crate", model="crate")
+        for twin in ("box", "sold"):
+            number = maker.custody.hand_over(twin, "polar").approval.number
+            polar.linearize()
+            polar.approvals.approve(number, polar.approvals.get(number).hash, reservation="dent")
+        maker.linearize()
+        maker.custody.hand_over("offered", "polar")
+        maker.access.grant("door", "custodian", [Permission.WRITE])
+        maker.submit(op.put_fleet_rule("crate", op.rule("custodian", [Permission.WRITE])))
+        maker.rules.add(CONTRACT)
+        maker.submit(op.accept_rule("maker/cold", 1, grant_writes=True), certified=True)
+        yield Site(net, old, folder)
+
+
+@OF_1_1_0
+@BOTH_READS
+def test_a_released_client_works_on_beside_custody_and_contracts(carried: Site, how: str):
+    verbs = ("twin get {}", "twin set {} a=2", "twin record {} t 5", "twin history {}")
+    twins = ("plain", "box", "door", "crate", "bound")
+    lines = (
+        *(verb.format(twin) for verb in verbs for twin in twins),
+        *("access list plain", "access explain polar/driver plain", "approval list --all"),
+        *("approval show 1", "approval show 3", "consortium show", "consortium proposals"),
+    )
+    carried.run(*(f"{line} {how}" for line in lines))
+    assert "(not disclosed)" in carried.run(f"twin history box {how}")
+
+
+@OF_1_1_0
+def test_a_released_client_is_told_to_upgrade_where_it_would_misread_them(carried: Site):
+    proven = [f"access {it} {twin}" for it in ("list", "explain polar/driver") for twin in CARRIED]
+    both = ("access list --model crate", "rule list", "rule show maker/cold")
+    answers = {}
+    for line in (*proven, *both, *(f"{each} --unverified" for each in both)):
+        code, output = carried.attempt(line)
+        answers[line] = (code == 1 and "needs protocol 3" in output) or output
+    assert answers == dict.fromkeys(answers, True)
+    code, output = carried.attempt("approval approve 3", "polar/driver")
+    assert (code, "needs protocol 3" in output) == (1, True), output
+
+
+@OF_1_1_0
+def test_the_node_explains_access_by_custody_to_a_released_client(carried: Site):
+    output = carried.run("access explain polar/driver box --unverified")
+    assert "member:polar:operator may read" in output
+    assert "custodian" not in carried.run("access list door --unverified")
+    # So a connector, which asks about itself before it writes a new property, goes on.
+    for twin in CARRIED:
+        code, output = carried.attempt(f"access explain maker/dock {twin}", "maker/dock")
+        assert code == 0, output
+
+
+@OF_1_1_0
+def test_a_released_watch_goes_on_past_a_hand_over(carried: Site):
+    carried.net.identity().save(carried.folder / "admin.key")
+    carried.old.execute(f"""
+from itertools import islice
+from twinledger.client import Cursor, Identity, connect_sync
+admin = Identity.load("admin.key")
+with connect_sync(profile={str(carried.net.profile_file())!r}, identity=admin) as ledger:
+    updates = islice(ledger.watch(after=Cursor(1, 0)), 10)
+    assert [it.twin_id for it in updates if it.withheld] == ["box", "sold", "door"]
+""")
+
+
+@OF_1_1_0
+def test_a_released_client_sells_a_twin_that_a_carrier_has(carried: Site):
+    carried.run("access transfer sold polar --ask --reason sale")
+    carried.net.client("polar/admin").linearize()
+    assert carried.attempt("approval approve 4", "polar/admin")[0] == 0
+    assert carried.net.client("polar/admin").custody.get("sold").owner == "polar"
+
+
+@OF_1_1_0
+def test_a_released_mirror_stops_at_a_rule_for_the_custodian(release, tmp_path: Path):
+    with TestLedger(["utility"], protocol=3) as net, program(release, tmp_path) as old:
+        net.admit("utility/mirror", Role.AUDITOR)
+        net.client().submit(op.put_fleet_rule("crate", op.rule("custodian", [Permission.READ])))
+        options = f"--dir M --profile {net.profile_file('utility/mirror')}"
+        with old.mirror(options):
+            line = f"mirror status {options}"
+            until(lambda: "needs protocol 3" in json.dumps(old.ask(line)), "its refusal")
+
+
+@OF_1_1_0
+def test_a_released_client_shows_the_consortium_after_a_vote_on_sign_offs(release, tmp_path: Path):
+    members = ["maker", "polar", "swift", "gone"]
+    with TestLedger(members, protocol=3) as net, program(release, tmp_path) as old:
+        for change in (RemoveMember("gone"), ReleaseSignOffs("gone")):
+            net.client().catch_up()
+            plan = net.client().consortium(allow_uncertified=True).plan(change)
+            number = int(net.client().submit(op.propose(plan.ground, change)).events[0].subject)
+            for member in members[1 : plan.approvals_needed]:
+                net.client(f"{member}/admin").submit(op.vote(number, plan.hash, approve=True))
+        net.client().submit(op.create_twin("plain"), certified=True)
+        site = Site(net, old, tmp_path)
+        for how in ("", "--unverified"):
+            site.run(f"consortium show {how}", f"twin set plain a=1 {how}")
+            code, output = site.attempt(f"consortium proposals {how}")
+            assert (code, "releases sign-offs" in output) == (1, True), output

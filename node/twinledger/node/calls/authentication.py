@@ -17,6 +17,7 @@ from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import (
+    KNOWS_CUSTODY_METADATA,
     METADATA_KEY,
     PROTOCOL_METADATA_KEY,
     UNKNOWN_SIGNER,
@@ -118,6 +119,8 @@ class Authenticator:
         record = self._authenticate(_token_in(metadata), method)
         require_audience(audience, record, self.member)
         caller = Caller(self, record, audience, _protocol_in(metadata))
+        if caller.protocol < NEWEST_VERSION:
+            caller.knows_custody = any((k, v) == KNOWS_CUSTODY_METADATA for k, v in metadata)
         caller.take_one()
         return caller
 
@@ -198,12 +201,14 @@ class Caller:
         record: Its identity record in the newest state.
         audience: The audience of the method that it calls.
         protocol: The newest protocol version that it understands.
+        knows_custody: Whether it understands custody all the same, if it lacks protocol 3.
     """
 
     _authenticator: Authenticator
     record: IdentityRecord
     audience: Audience
     protocol: int = NEWEST_VERSION
+    knows_custody: bool = False
 
     @property
     def is_outdated(self) -> bool:

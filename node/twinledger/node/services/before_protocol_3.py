@@ -5,6 +5,9 @@ public sample as the latest. So a question about that series, or for a proof of 
 refused. Elsewhere the series is hidden as by an access rule: its twin is `partial`, and its updates
 are `withheld`. Many writes read the twin first, and must not fail.
 
+A caller that `knows_custody`, as the Go and TypeScript clients do, is not kept from custody's
+operations, events and records. `before_custody` has the access rules that name the custodian.
+
 Call these only for a caller that `lacks_protocol_3`, and before the checks of `older_clients`.
 """
 
@@ -28,6 +31,7 @@ from twinledger.ledger.transaction import operation_messages
 from twinledger.ledger.wire import optional, read_message
 from twinledger.node.calls.readers import check_read
 from twinledger.node.ordering.watchers import Watcher
+from twinledger.node.services import before_custody
 from twinledger.node.services.older_clients import refusal
 from twinledger.proofs import claims
 from twinledger.proofs.building.permitted_claims import PermittedClaims
@@ -72,9 +76,18 @@ _NEW_STATE: Final = (
 _NEW_EVENTS: Final = frozenset(
     [*EventKind][[*EventKind].index(EventKind.SERIES_BOUND) :]  # they stand last
 )
+_CUSTODY_EVENTS: Final = (EventKind.TWIN_HANDED_OVER, EventKind.CUSTODY_REPORTED)
+_OF_CUSTODY: Final = frozenset(
+    {"hand_over", "report_custody", "approve", "transfer_twin", "accept_rule"}
+    | {"put_access_rule", "delete_access_rule", "put_fleet_rule", "delete_fleet_rule"}
+)
+"""The operations of which a caller that knows custody understands every field."""
 _ADVICE: Final = "upgrade this client if it is in Python, and else use REST"
 _KNOWN_CODES: Final = {
-    Code.WRITES_NOT_GRANTED: (Code.RULES_NOT_AGREED, f"to agree to this, {_ADVICE}"),
+    Code.WRITES_NOT_GRANTED: (
+        Code.RULES_NOT_AGREED,
+        "this must grant the rule's writes, which a client of release 1.1.0 cannot say",
+    ),
     Code.ALLOWANCE_USED: (Code.RATE_LIMITED, "its daily allowance is used"),
     Code.SERIES_IS_PRIVATE: (
         Code.PROPERTY_IS_PRIVATE,
@@ -164,14 +177,16 @@ def use_known_simulation(simulation: SimulateResponse, protocol: int) -> None:
         hide_series(twin)
 
 
-def use_known_preview(preview: PreviewApprovalResponse, protocol: int) -> None:
+def use_known_preview(
+    preview: PreviewApprovalResponse, protocol: int, knows_custody: bool = False
+) -> None:
     """Has the preview of new operations fail, so that they are listed but not approved unread."""
     use_known_simulation(preview.simulation, protocol)
     raw = preview.approval.record
     if raw and (approval := ApprovalRecord.decode(0, raw)).status is ApprovalStatus.OPEN:
         try:
             for operation in approval.messages():
-                _check_operation(operation)
+                _check_operation(operation, knows_custody)
         except LedgerError as error:
             receipt = block_pb2.Receipt(
                 height=preview.height + 1, outcome="REJECTED", code=error.code, detail=error.detail
@@ -232,36 +247,39 @@ def _series_refusal(reason: str) -> LedgerError:
     return LedgerError(Code.PROTOCOL_UNKNOWN, detail)
 
 
-def _check_operation(operation: operation_pb2.Operation) -> None:
+def _check_operation(operation: operation_pb2.Operation, knows_custody: bool) -> None:
     """Refuses a new operation."""
     field = operation.WhichOneof("kind")
     protocol = KINDS[field].protocol if field else None
-    if field and protocol and protocol(getattr(operation, field)) >= VERSION:
+    if knows_custody and field in (*_OF_CUSTODY, "ask_approval"):
+        for each in operation.ask_approval.operations:
+            _check_operation(each, knows_custody)
+    elif field and protocol and protocol(getattr(operation, field)) >= VERSION:
         raise refusal(f"the answer holds the operation {field}", VERSION)
 
 
-def check_transactions(transactions: Iterable[bytes]) -> None:
+def check_transactions(transactions: Iterable[bytes], knows_custody: bool = False) -> None:
     """Refuses serialized transactions with a new operation."""
     for raw in transactions:
         body = b""
         with suppress(LedgerError):  # a block may hold a malformed one, which every client skips
             body = read_message(transaction_pb2.SignedTransaction, raw).body
-        _check_body(body)
+        _check_body(body, knows_custody)
 
 
-def _check_body(body: bytes) -> None:
+def _check_body(body: bytes, knows_custody: bool) -> None:
     check_read(0)
     operations = list[operation_pb2.Operation]()
     with suppress(LedgerError):
         operations += operation_messages(body)
     for operation in operations:
-        _check_operation(operation)
+        _check_operation(operation, knows_custody)
 
 
-def check_events(events: Iterable[Any]) -> None:
+def check_events(events: Iterable[Any], knows_custody: bool = False) -> None:
     """Refuses a new kind of event. An approval's last answer has those of its operations."""
     for event in events:
-        if event.kind in _NEW_EVENTS:
+        if event.kind in _NEW_EVENTS and not (knows_custody and event.kind in _CUSTODY_EVENTS):
             raise refusal(f"the answer holds the event {event.kind}", VERSION)
 
 
@@ -279,6 +297,7 @@ def check_mirror(state: SortedState, parts: Iterable[BlockPart] = ()) -> None:
 def check_snapshot(state: SortedState) -> None:
     """Does the same for a mirror that starts from the state, and so sees no rule being added."""
     check_mirror(state)
+    before_custody.check_snapshot(state)
     _check_keys(key for key, _ in state.scan(progress.SKIPPED))
     for key, raw in chain(*map(state.scan, (VERSIONS, progress.WATCHES, PROPOSALS))):
         check_rule_record(key, raw)
@@ -304,22 +323,35 @@ def check_rule_record(key: bytes, raw: bytes | None) -> None:
 class _KnownTransactions(ProofVisibility):
     """Leaves the transactions with something new out of a proof, like hidden ones."""
 
-    def __init__(self, of: ProofVisibility) -> None:
+    def __init__(self, of: ProofVisibility, knows_custody: bool) -> None:
         super().__init__(of.visibility, of.block_at)
-        self._receipts = lru_cache(1)(lambda height: of.block_at(height).receipts)
+        self._recent_block = lru_cache(1)(of.block_at)
+        self._knows_custody = knows_custody
 
     def shows_transaction(self, height: int, index: int) -> bool:
         with suppress_codes(Code.PROTOCOL_UNKNOWN):
-            check_outcomes((), self._receipts(height)[index : index + 1])
+            block, one = self._recent_block(height), slice(index, index + 1)
+            check_outcomes(block.transactions[one], block.receipts[one], self._knows_custody)
             return super().shows_transaction(height, index)
         return False
 
 
-def known_claim(permitted: PermittedClaims, kind: str, request: Any) -> claims.Claim:
-    """Returns a claim without anything new, or refuses it."""
+def known_claim(
+    permitted: PermittedClaims, kind: str, request: Any, knows_custody: bool = False
+) -> claims.Claim:
+    """Returns a claim without anything new, or refuses it. A history or a watch goes on."""
+    if kind in ("updates", "block_transactions"):
+        with suppress_codes(Code.PROTOCOL_UNKNOWN):
+            return _checked_claim(permitted, kind, request, knows_custody)
+        known = _KnownTransactions(permitted.visibility, knows_custody)
+        permitted = replace(permitted, visibility=known)
+    return _checked_claim(permitted, kind, request, knows_custody)
+
+
+def _checked_claim(
+    permitted: PermittedClaims, kind: str, request: Any, knows_custody: bool
+) -> claims.Claim:
     visibility = cast("Visibility[ChainReader]", permitted.visibility.visibility)
-    if kind in ("updates", "block_transactions") and tallies.has_private(visibility.state):
-        permitted = replace(permitted, visibility=_KnownTransactions(permitted.visibility))
     try:
         claim = permitted.claim(kind, request)
     except LedgerError as error:
@@ -329,7 +361,7 @@ def known_claim(permitted: PermittedClaims, kind: str, request: Any) -> claims.C
     if kind == "twin" and request.readable:
         return _without_series(permitted, request, claim)
     _check_request(visibility, kind, request)
-    _check_claim(visibility, claim)
+    _check_claim(visibility, claim, knows_custody)
     return claim
 
 
@@ -354,11 +386,16 @@ def _check_request(visibility: Visibility[ChainReader], kind: str, request: Any)
             _check_leaves(visibility, part.twin_id, part.keys)
 
 
-def _check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> None:
+def _check_claim(
+    visibility: Visibility[ChainReader], claim: claims.Claim, knows_custody: bool
+) -> None:
     """Refuses a claim that holds something new, or the public totals of a private series."""
     match claim:
         case claims.StateClaim():
-            _check_keys(each.key for each in claim.values)
+            values = {each.key: each.value for each in claim.values}
+            _check_keys(it for it in values if not (knows_custody and it.startswith(CUSTODY_TALLY)))
+            if not knows_custody:
+                before_custody.check_proven_access(visibility, values)
             for each in claim.values:
                 check_rule_record(each.key, each.value)
                 if each.key.startswith((TOTALS, CORRECTIONS)):
@@ -367,21 +404,24 @@ def _check_claim(visibility: Visibility[ChainReader], claim: claims.Claim) -> No
                     check_series(visibility, twin_id, rest.rpartition("/")[0])
         case claims.HistoryClaim():
             for transaction in claim.transactions:
-                _check_body(transaction.body)
+                _check_body(transaction.body, knows_custody)
         case claims.TransactionClaim():
-            check_outcomes([claim.transaction], [claim.receipt])
+            check_outcomes([claim.transaction], [claim.receipt], knows_custody)
         case claims.BlockClaim():
-            check_outcomes(claim.transactions, claim.receipts)
+            check_outcomes(claim.transactions, claim.receipts, knows_custody)
         case claims.TransactionsClaim():
             proven = [it for block in claim.blocks for it in block.transactions]
-            check_outcomes((it.transaction for it in proven), (it.receipt for it in proven))
+            receipts = (it.receipt for it in proven)
+            check_outcomes((it.transaction for it in proven), receipts, knows_custody)
 
 
-def check_outcomes(transactions: Iterable[bytes], receipts: Iterable[bytes]) -> None:
+def check_outcomes(
+    transactions: Iterable[bytes], receipts: Iterable[bytes], knows_custody: bool = False
+) -> None:
     """Refuses serialized transactions and receipts with something new."""
-    check_transactions(transactions)
+    check_transactions(transactions, knows_custody)
     for raw in receipts:
-        check_events(Receipt.decode(raw).events)
+        check_events(Receipt.decode(raw).events, knows_custody)
 
 
 def _check_leaves(visibility: Visibility[ChainReader], twin_id: str, keys: Iterable[str]) -> None:

@@ -167,7 +167,7 @@ class ConsortiumService:
         with self.chain.snapshot() as state:
             preview = preview_approval(request, visibility_of(caller, state), self.chain_id)
         if caller.lacks_protocol_3:
-            before_protocol_3.use_known_preview(preview, caller.protocol)
+            before_protocol_3.use_known_preview(preview, caller.protocol, caller.knows_custody)
         return preview
 
 

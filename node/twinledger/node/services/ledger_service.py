@@ -172,7 +172,7 @@ class LedgerService:
             status = None  # its receipt names twins that the caller may not be allowed to see
         message = self._status(caller, transaction_id, status)
         if caller.lacks_protocol_3:
-            before_protocol_3.check_events(message.receipt.events)
+            before_protocol_3.check_events(message.receipt.events, caller.knows_custody)
         if caller.is_outdated:
             older_clients.check_events(message.receipt.events)
         return pb.GetTransactionResponse(status=message)

@@ -149,7 +149,7 @@ class Proving:
 def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
     """Returns a claim that the caller may have, and understands."""
     if caller.lacks_protocol_3:
-        claim = before_protocol_3.known_claim(permitted, kind, request)
+        claim = before_protocol_3.known_claim(permitted, kind, request, caller.knows_custody)
     else:
         claim = permitted.claim(kind, request)
     if caller.is_outdated:

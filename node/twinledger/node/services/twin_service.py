@@ -21,7 +21,7 @@ from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.watchers import WATCHED_MAX, Watcher, Watchers
 from twinledger.node.segments.reading.excerpts import may_concern
-from twinledger.node.services import before_protocol_3, older_clients
+from twinledger.node.services import before_custody, before_protocol_3, older_clients
 from twinledger.node.services.rendering import (
     fleet_rule_message,
     permission_number,
@@ -294,7 +294,10 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            return _policy(_for_access(caller, state, request.twin_id), request)
+            policy = _policy(_for_access(caller, state, request.twin_id), request)
+        if caller.lacks_protocol_3 and not caller.knows_custody:
+            before_custody.hide_rules(policy)
+        return policy
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -303,13 +306,21 @@ class TwinService:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
             visibility = _for_access(caller, state, request.twin_id)
-            return _explain(visibility, request, caller.protocol)
+            explanation = _explain(visibility, request, caller.protocol)
+            if caller.lacks_protocol_3 and not caller.knows_custody:
+                before_custody.name_custodian(explanation, visibility, request.twin_id)
+            return explanation
 
-    @rpc(Audience.IDENTITIES, FIELDS)
-    def get_fleet_rules(self, request: pb.GetFleetRulesRequest) -> pb.GetFleetRulesResponse:
+    @rpc(Audience.PER_CALLER, FIELDS)
+    def get_fleet_rules(
+        self, request: pb.GetFleetRulesRequest, caller: Caller
+    ) -> pb.GetFleetRulesResponse:
         """Returns a member's fleet rules."""
         with self.chain.snapshot() as state:
-            return _fleet(state, request)
+            fleet = _fleet(state, request)
+        if caller.lacks_protocol_3 and not caller.knows_custody:
+            before_custody.check_fleet(fleet, request.member)
+        return fleet
 
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
