@@ -69,10 +69,9 @@ func sortFields(raw []byte, message protoreflect.MessageDescriptor) error {
 	return nil
 }
 
-// canonicalInts returns the integers in the maps of a canonical value (docs/formats), by paths such
-// as /limits/max_operations. This client reads no other part of a record of the state.
-func canonicalInts(raw []byte) (ints map[string]int64, ok bool) {
-	ints, ok = map[string]int64{}, true
+// decodeCanonical reads a record of the state (docs/formats). Doubles become nil: this client needs none.
+func decodeCanonical(raw []byte) (value any, ok bool) {
+	ok = true
 	take := func(size uint32) []byte {
 		if ok = ok && uint64(size) <= uint64(len(raw)); !ok {
 			return make([]byte, 8)
@@ -82,30 +81,98 @@ func canonicalInts(raw []byte) (ints map[string]int64, ok bool) {
 		return taken
 	}
 	count := func() uint32 { return binary.BigEndian.Uint32(take(4)) }
-	var read func(path string, depth int)
-	read = func(path string, depth int) {
+	var read func(depth int) any
+	read = func(depth int) any {
 		switch kind := take(1)[0]; kind {
-		case 0, 1, 2: // null, false, true
+		case 0:
+		case 1, 2:
+			return kind == 2
 		case 3:
-			ints[path] = int64(binary.BigEndian.Uint64(take(8)))
-		case 4, 7: // double, timestamp
+			return int64(binary.BigEndian.Uint64(take(8)))
+		case 4:
 			take(8)
-		case 5, 6: // string, bytes
-			take(count())
-		case 8, 9: // list, map
+		case 5:
+			return string(take(count()))
+		case 6:
+			return take(count())
+		case 7:
+			return timeOf(int64(binary.BigEndian.Uint64(take(8))))
+		case 8, 9:
+			items, entries := []any{}, map[string]any{}
 			ok = ok && depth < valueDepthMax
 			for left := count(); left > 0 && ok; left-- {
-				key := ""
-				if kind == 9 {
-					key = string(take(count()))
+				if kind == 8 {
+					items = append(items, read(depth+1))
+				} else if key := string(take(count())); len(key) <= 1024 {
+					entries[key] = read(depth + 1)
+				} else {
+					ok = false
 				}
-				ok = ok && len(key) <= 1024
-				read(path+"/"+key, depth+1)
 			}
+			if kind == 8 {
+				return items
+			}
+			return entries
 		default:
 			ok = false
 		}
+		return nil
 	}
-	read("", 0)
-	return ints, ok && len(raw) == 0
+	value = read(0)
+	return value, ok && len(raw) == 0
+}
+
+// field returns an entry of a decoded map; the zero value if it has none of this type.
+func field[T any](record any, key string) T {
+	entries, _ := record.(map[string]any)
+	value, _ := entries[key].(T)
+	return value
+}
+
+// firstText returns the string with which a decoded list begins, or "".
+func firstText(list any) (text string) {
+	if items, _ := list.([]any); len(items) > 0 {
+		text, _ = items[0].(string)
+	}
+	return text
+}
+
+// canonicalInts returns the integers in the maps of a record, by paths such as /limits/max_operations.
+func canonicalInts(raw []byte) (ints map[string]int64, ok bool) {
+	ints = map[string]int64{}
+	var collect func(path string, value any)
+	collect = func(path string, value any) {
+		switch value := value.(type) {
+		case int64:
+			ints[path] = value
+		case map[string]any:
+			for key, each := range value {
+				collect(path+"/"+key, each)
+			}
+		}
+	}
+	value, ok := decodeCanonical(raw)
+	collect("", value)
+	return ints, ok
+}
+
+// appendCanonical encodes an int64, a string, bytes, or a list of such values.
+func appendCanonical(raw []byte, value any) []byte {
+	begin := func(kind byte, size int) []byte {
+		return binary.BigEndian.AppendUint32(append(raw, kind), uint32(size))
+	}
+	switch value := value.(type) {
+	case int64:
+		return binary.BigEndian.AppendUint64(append(raw, 3), uint64(value))
+	case string:
+		return append(begin(5, len(value)), value...)
+	case []byte:
+		return append(begin(6, len(value)), value...)
+	case []any:
+		raw = begin(8, len(value))
+		for _, item := range value {
+			raw = appendCanonical(raw, item)
+		}
+	}
+	return raw
 }

@@ -39,7 +39,8 @@ type Config struct {
 
 // A Ledger is a client of one ledger. It is safe for concurrent use.
 type Ledger struct {
-	Twins Twins
+	Twins     Twins
+	Approvals Approvals
 
 	// These do not change after Connect.
 	identity    *Identity
@@ -96,7 +97,7 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 			return nil, err
 		}
 	}
-	l.Twins, l.models.sizeMax = Twins{l}, 1024
+	l.Twins, l.Approvals, l.models.sizeMax = Twins{l}, Approvals{l}, 1024
 	l.expectsProtocol3 = cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0"
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {

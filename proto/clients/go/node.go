@@ -154,7 +154,10 @@ func (n *node) token(method string) (metadata.MD, error) {
 		if err != nil {
 			return nil, err
 		}
-		headers := metadata.Pairs("twinledger-read-token-bin", string(raw), "twinledger-protocol", "2")
+		// Not 3: a node would then send private series, which this client would misread.
+		headers := metadata.Pairs(
+			"twinledger-read-token-bin", string(raw), "twinledger-protocol", "2", "twinledger-knows", "custody",
+		)
 		n.tokens[method] = token{nowUs, headers}
 	}
 	return n.tokens[method].metadata, nil

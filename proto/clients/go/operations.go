@@ -12,8 +12,8 @@ import (
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
-// An Operation is one change that a transaction asks for: a Create, Update, Relate, Record, Command
-// or Answer, or any other as a Raw message. Twins and paths may have their own names, such as "AHU 1/2".
+// An Operation is one change that a transaction asks for: a Create, Update, Relate, Record, Command,
+// Answer or Transfer, or any other as a Raw message. Twins and paths may have their own names, such as "AHU 1/2".
 // A zero ObservedAt or a nil ExpectedVersion is not stated.
 type Operation interface {
 	Message() (*pb.Operation, error)

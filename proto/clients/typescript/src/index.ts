@@ -1,5 +1,15 @@
 /** A client of twinledger for Node.js. `connect` opens one; README.md shows how to use it. */
 
+export type {
+  AnsweredApproval,
+  Approval,
+  ApprovalDetails,
+  ApprovalStatus,
+  Approvals,
+  ApproveOptions,
+  AskOptions,
+  TwinCondition,
+} from "./client/approvals.js";
 export { type CommandOutcome, CommandPending } from "./client/commands.js";
 export {
   type Identity,
@@ -9,6 +19,7 @@ export {
   type Profile,
   type TrustedNode,
 } from "./client/credentials.js";
+export type { HandOverOptions } from "./client/custody.js";
 export { Expired, NoEffect, Rejected } from "./client/failures.js";
 export { type ConnectOptions, connect, type Ledger } from "./client/ledger.js";
 export type { CallOptions } from "./client/limit.js";

@@ -60,6 +60,8 @@ var calls = map[string]func(context.Context, *client, request) (any, error){
 	},
 	"record": record, "command": command, "answer": answer, "submit_many": submitMany, "benchmark": benchmark,
 	"sign": sign, "transaction": transaction, "watch": watch, "watched": watched,
+	"hand_over": handOver, "sell": sell, "custodian": custodian, "waiting": waiting,
+	"approval": approval, "approve": approve, "decline": approve,
 }
 
 func record(ctx context.Context, c *client, r request) (any, error) {

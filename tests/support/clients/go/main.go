@@ -27,6 +27,12 @@ type request struct {
 	Transaction, Error                         string
 	Names, Delete, Operations                  []string
 	Signer                                     bool
+	Receiver, Note, Reservation                string
+	Rules                                      []string
+	Number, Seen                               uint64
+	WithParts                                  *bool `json:"with_parts"`
+	KeepsCustody                               bool  `json:"keeps_custody"`
+	GrantsWrites                               bool  `json:"grants_writes"`
 	Count, Window, Twins, Size                 int
 	Set, Desired, Increment, Properties, Value value
 	Samples                                    value

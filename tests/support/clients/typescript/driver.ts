@@ -18,10 +18,15 @@ type Request = Record<Texts, string> &
   Partial<Record<"model" | "error" | "after", string>> &
   Partial<Record<"signer" | "discover" | "verify" | "certified", boolean>> &
   Partial<Record<"expected_version" | "after_version", number>> &
-  Partial<Record<"public", boolean>> &
+  Partial<Record<"public" | "with_parts" | "keeps_custody" | "grants_writes", boolean>> &
+  Partial<Record<"note" | "reservation", string>> &
   Partial<Record<"timeout_seconds" | "lifetime_seconds", number>> &
   Pick<tl.operations.Update, "set" | "desired" | "increment" | "delete"> &
   Pick<tl.operations.Relation, "properties"> & {
+    receiver: string;
+    number: number;
+    seen?: number;
+    rules?: string[];
     kind: keyof typeof ESCAPES;
     samples: tl.operations.Samples;
     value?: tl.ValueInput;
@@ -108,6 +113,30 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
   list: ({ twins }, { prefix }) => collect(twins.list({ prefix }), twinJson),
   history: ({ twins }, { twin, after_version }) =>
     collect(twins.history(twin, { afterVersion: after_version }), updateJson),
+  hand_over: ({ twins }, { twin, receiver, observed_at, note, with_parts }) =>
+    twins.handOver(twin, receiver, { at: observed_at, note, withParts: with_parts }),
+  sell: ({ twins }, { twin, receiver, rules, keeps_custody, grants_writes }) =>
+    twins.sell(twin, receiver, { rules, keepsCustody: keeps_custody, grantsWrites: grants_writes }),
+  custodian: ({ twins }, { twin }) => twins.custodian(twin),
+  waiting: async ({ approvals }) =>
+    (await approvals.open()).map((it) => [it.number, it.waitsForYou]),
+  async approval({ approvals }, { number }) {
+    const read: tl.ApprovalDetails = JSON.parse(JSON.stringify(await approvals.get(number)));
+    const { status, asker, reason, parties } = read;
+    const conditions = read.conditions.map((it) => [
+      it.twinId,
+      it.alarms.map((alarm) => alarm.name),
+      it.hasHiddenAlarms,
+      it.partsLeft,
+    ]);
+    return { status, asker, reason, parties, alarm_height: read.alarmHeight, conditions };
+  },
+  async approve({ approvals }, { number, seen, reservation, certified }) {
+    const options = { seen, reservation, certified };
+    return (await approvals.approve(await approvals.get(number), options)).status;
+  },
+  decline: async ({ approvals }, { number, note }) =>
+    (await approvals.decline(await approvals.get(number), { reason: note })).status,
   async watch({ twins }, { client, prefix, after }) {
     watches.set(client, await twins.watch({ prefix, after }));
   },

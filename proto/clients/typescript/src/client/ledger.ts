@@ -5,6 +5,7 @@ import { fail, LedgerError } from "../core/errors.js";
 import { ConsortiumService } from "../v1/consortium_service_pb.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import { decodeConsortium } from "../verify/chain/consortium.js";
+import { Approvals } from "./approvals.js";
 import { LATE_MS, warn } from "./attempts.js";
 import {
   checkIdentity,
@@ -141,6 +142,7 @@ async function fetchHead(light: LightClient, limit: Limit): Promise<void> {
 /** A client of one ledger. Any number of calls may run at once. */
 export class Ledger {
   readonly twins: Twins;
+  readonly approvals: Approvals;
   readonly #sender: Sender;
   readonly #session: Session;
   readonly #timer = setInterval(() => this.#refresh(), REFRESH_MS).unref();
@@ -151,6 +153,7 @@ export class Ledger {
   constructor(sender: Sender) {
     [this.#sender, this.#session] = [sender, sender.session];
     this.twins = new Twins(sender);
+    this.approvals = new Approvals(sender);
   }
 
   /** The chain's id in hex, which is all that the verifier of a proof needs. */

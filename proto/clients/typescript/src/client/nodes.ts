@@ -39,7 +39,7 @@ export interface Caller {
 const TOKEN_LIFETIME_US = 60_000_000n;
 /** A token is reused for a third of its lifetime, which leaves the rest for clock skew. */
 const TOKEN_REUSE_MS = 20_000;
-/** The newest version of the protocol that this client understands. */
+/** Not 3: a node would then send private series, which this client would misread. */
 const PROTOCOL = "2";
 
 const CHANNEL_OPTIONS: grpc.ChannelOptions = {
@@ -234,6 +234,7 @@ export class RemoteNode {
     const metadata = new grpc.Metadata();
     metadata.set("twinledger-read-token-bin", encode(ReadTokenSchema, { body, signature }));
     metadata.set("twinledger-protocol", PROTOCOL);
+    metadata.set("twinledger-knows", "custody");
     return metadata;
   }
 

@@ -54,6 +54,15 @@ export interface Relation extends Precondition {
   properties?: Values;
 }
 
+export interface Sale extends Precondition {
+  /** The versions of exactly the rules that follow the twin, such as `acme/cold@1`. Protocol 2. */
+  rules?: readonly string[];
+  /** True exactly if one of them says `writes without a grant`. Protocol 3. */
+  grantsWrites?: boolean;
+  /** The seller, who has the thing, keeps it. Protocol 3. */
+  keepsCustody?: boolean;
+}
+
 /** Pairs of a time and a value, by series. */
 export type Samples = Named<Iterable<readonly [Time, ValueInput]>>;
 
@@ -151,6 +160,18 @@ export function unrelate(
   checkCount(arguments, 4);
   checkOptions(options, "expectedVersion", "observedAt");
   return operation({ case: "unrelate", value: relationship(source, name, target, options) });
+}
+
+/** Sells a twin. The buyer must sign too, so `twins.sell` asks for its approval. */
+export function transferTwin(twin: string, newOwner: string, sale: Sale = {}): Operation {
+  checkCount(arguments, 3);
+  checkOptions(sale, "rules", "grantsWrites", "keepsCustody", "expectedVersion", "observedAt");
+  const { rules = [], grantsWrites = false, keepsCustody = false } = sale;
+  if (!Array.isArray(rules) || [grantsWrites, keepsCustody].some((it) => typeof it !== "boolean"))
+    fail("BAD_REQUEST", "rules is a list, and grantsWrites and keepsCustody are true or false");
+  const terms = { newOwner, rules: [...rules].sort(), grantsWrites, keepsCustody };
+  const value = { twinId: escapeTwinId(twin), ...terms, ...preconditions(sale) };
+  return operation({ case: "transferTwin", value });
 }
 
 /** Adds samples to series of a twin, in their order. */

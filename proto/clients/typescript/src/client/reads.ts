@@ -148,7 +148,7 @@ export class Reads {
 
   /** Returns a twin's proven version. TWIN_NOT_FOUND is proven to those who may read everything. */
   async version(twinId: string, limit: Limit): Promise<bigint> {
-    const raw = await this.#state(`twin/${twinId}`, limit).catch(async (error) => {
+    const raw = await this.state(`twin/${twinId}`, limit).catch(async (error) => {
       if (!hasCode(error, "ACCESS_DENIED")) throw error;
       await this.checkDenial(limit);
       return null;
@@ -160,13 +160,14 @@ export class Reads {
   /** Throws ANSWER_UNPROVEN if the caller may read everything, since a denial is then a lie. */
   async checkDenial(limit: Limit, advice = ""): Promise<void> {
     const { name } = this.session.nodes.caller.identity;
-    const raw = await this.#state(`identity/${name}`, limit);
+    const raw = await this.state(`identity/${name}`, limit);
     if (raw && READ_EVERYTHING.includes(stored(raw, fields({ role: int }), "an identity").role)) {
       throw unproven(`${name} may read everything, but was refused${advice}`);
     }
   }
 
-  async #state(text: string, limit: Limit): Promise<Uint8Array | null> {
+  /** Returns the proven value of a key of the state; null if it has none. */
+  async state(text: string, limit: Limit): Promise<Uint8Array | null> {
     const key = utf8(text);
     const read = (claim: CheckedClaim) =>
       claim.kind === "state" ? claim.values.find((each) => equal(each.key, key)) : undefined;

@@ -5,6 +5,7 @@ import { fail } from "../core/errors.js";
 import { escapePrefix, escapeTwinId } from "../core/escapes.js";
 import { excerpt } from "../core/untrusted.js";
 import type { Operation } from "../v1/operation_pb.js";
+import { type AskOptions, ask } from "./approvals.js";
 import {
   type CommandOutcome,
   CommandPending,
@@ -12,6 +13,7 @@ import {
   outcome,
   unanswered,
 } from "./commands.js";
+import { custodian, type HandOverOptions, handOver } from "./custody.js";
 import {
   type CallOptions,
   checkCount,
@@ -109,6 +111,36 @@ export class Twins {
     return this.#write(options, (rest) =>
       operations.answerCommand(twinId, name, number, rest as operations.Answer),
     );
+  }
+
+  /**
+   * Offers a twin that your member has to another. Returns the number of the approval by which an
+   * operator of the receiver takes it. Protocol 3.
+   *
+   * @throws NOT_CUSTODIAN, PARTS_UNDECIDED, HAND_OVER_PENDING or BAD_HAND_OVER_TIME, among others.
+   */
+  async handOver(twin: string, receiver: string, options: HandOverOptions = {}): Promise<number> {
+    checkCount(arguments, 3);
+    const limitOf = this.#limits(options, "at", "note", "withParts", "relationship", "lifetimeMs");
+    return handOver(this.#sender, escapeTwinId(twin), receiver, options, limitOf);
+  }
+
+  /** Offers a twin to a buyer, and returns the number of the approval. */
+  async sell(
+    twin: string,
+    buyer: string,
+    options: operations.Sale & AskOptions & { reason?: string } = {},
+  ): Promise<number> {
+    checkCount(arguments, 3);
+    const { reason, lifetimeMs, timeoutMs, signal, ...sale } = checkObject(options);
+    const transfer = operations.transferTwin(twin, buyer, sale);
+    return ask(this.#sender, [transfer], reason || "sale", { lifetimeMs, timeoutMs, signal });
+  }
+
+  /** Returns the member that has a twin's thing. That is its owner until it is handed over. */
+  async custodian(twin: string, options: CallOptions = {}): Promise<string> {
+    checkCount(arguments, 2);
+    return custodian(this.#reads, escapeTwinId(twin), this.#session.limit(options));
   }
 
   async #write<T extends WriteOptions>(
