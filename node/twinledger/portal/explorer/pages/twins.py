@@ -50,7 +50,7 @@ class Facets(NamedTuple):
     models: tuple[ModelInUse, ...]
     owners: list[str]
     quantities: list[Quantity]
-    has_custody: bool
+    has_custody: bool = False
 
 
 def load_facets(view: View, model: str) -> Facets:
