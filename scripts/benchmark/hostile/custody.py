@@ -1,8 +1,8 @@
 """The slowest blocks of hand-overs and reports, and of deciding a custodian's access."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from scripts.benchmark.chain import ADMIN, Chain, admin_of
 from scripts.benchmark.hostile.filling import NAMES, Attack, append, many, signed, with_other_admins
@@ -41,23 +41,23 @@ def _box(number: int) -> str:
     return f"box-{number % _COUNT}"
 
 
-def _handing(number: int, **fields: object) -> Operation:
-    message = {"twin_id": _box(number), "giver": _OWNER, "receiver": _CARRIER}
-    return Operation(hand_over=message | fields)
+def _handing(number: int, **fields: Any) -> Operation:
+    return op.hand_over(_box(number), _OWNER, _CARRIER, **fields)
 
 
 def _operations(chain: Chain) -> Iterator[Attack]:
     boxes, readers = [*map(_box, range(_COUNT))], [f"member:{each}" for each in NAMES[:32]]
     _run(chain, [*map(op.create_twin, boxes)])
     _run(chain, [op.put_content(each, f"file/{_PHOTO}", bytes(32), readers) for each in boxes])
-    for name, build in {
+    builders: dict[str, Callable[[int], Operation]] = {
         "hand over": _handing,
         "hand over with a note": partial(_handing, note=_TEXT),
         "hand over with a photo": partial(_handing, photo=_PHOTO, photo_version=2),
         "report on custody": lambda n: op.report_custody(_box(n), _OWNER, "x", lost=True),
         "report at length": lambda n: op.report_custody(_box(n), _OWNER, _TEXT, lost=True),
         "sell and keep custody": lambda n: op.transfer_twin(_box(n), _CARRIER, keep_custody=True),
-    }.items():
+    }
+    for name, build in builders.items():
         yield Attack(name, many(build, 10), lambda _: _BOTH)
     yield Attack("hand over by many authors", many(_handing, 10), with_other_admins)
 

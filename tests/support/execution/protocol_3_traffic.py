@@ -68,6 +68,9 @@ def prepared(chain: Chain) -> Chain:
 class PrivateTraffic:
     """Makes operations that mostly fit a prepared chain."""
 
+    unspoilt: tuple[str, ...] = ()
+    """The fields that it never spoils."""
+
     def __init__(self, chain: Chain, seed: int) -> None:
         self.chain, self.some = chain, random.Random(seed)
         self.pick = self.some.choice
@@ -100,7 +103,9 @@ class PrivateTraffic:
         return self.chain.payload(*made, time_us=self.chain.now_us + later_us)
 
     def _spoil(self, message: Any) -> None:
-        name = self.pick(message.DESCRIPTOR.fields).name
+        name = self.pick(
+            [it.name for it in message.DESCRIPTOR.fields if it.name not in self.unspoilt]
+        )
         value = getattr(message, name)
         if type(value) is int:
             setattr(message, name, self.pick([0, value + 1, max(value - 1, 0), 40_001, 2**24]))

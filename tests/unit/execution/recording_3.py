@@ -42,7 +42,13 @@ BOTH = [UTILITY, MAKER]
 THREE = ("utility", "maker", "gone")
 
 
-def run_traffic(chain: Chain, seed: int, kind: type[PrivateTraffic] = PrivateTraffic) -> None:
+class FirstTraffic(PrivateTraffic):
+    """A field that a message gains must not change what a seed makes."""
+
+    unspoilt = ("reservation", "keeps_custody", "grants_writes")
+
+
+def run_traffic(chain: Chain, seed: int, kind: type[PrivateTraffic] = FirstTraffic) -> None:
     traffic = kind(prepared(chain), seed)
     for _ in range(60):
         append(chain, traffic.block(5))
