@@ -6,18 +6,17 @@ then take all that they need. Charts get only what is left after that.
 
 import asyncio
 from collections.abc import Iterator
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from sqlalchemy import Row
 
 from twinledger.client import Proof, Question
-from twinledger.ledger.escapes import escape_path
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.cases import events
 from twinledger.mirror.cases.draft import Draft, Queue
 from twinledger.mirror.cases.excursions import excursion_case
+from twinledger.mirror.cases.finding import Finding, find
 from twinledger.mirror.cases.private_series import AskNode, add_private_series
 from twinledger.mirror.cases.related import Related
 from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
@@ -46,30 +45,39 @@ async def make_case(
 ) -> Case:
     """Runs `assemble` as a job of a mirror, whose node proves the private series."""
     loop = asyncio.get_running_loop()
+    found = None
     if request.alarm:
         await coverage.wait(mirror, identity)
+        found = await mirror.ask(identity, find, request)  # a job has no private samples
 
     def ask(question: Question) -> Proof:
         asking = fetching.from_node(mirror, identity, question)
         return asyncio.run_coroutine_threadsafe(asking, loop).result(jobs.TIME_LIMIT_S)
 
-    return await jobs.run(mirror, identity, partial(assemble, request=request, ask=ask), watcher)
+    work = partial(assemble, request=request, ask=ask, found=found)
+    return await jobs.run(mirror, identity, work, watcher)
 
 
 def assemble(
-    view: View, progress: OnProgress, request: CaseRequest, ask: AskNode | None = None
+    view: View,
+    progress: OnProgress,
+    request: CaseRequest,
+    ask: AskNode | None = None,
+    found: Finding | None = None,
 ) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
+
+    For an alarm, `found` is the result of `find` if that was called before.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, PROPERTY_NOT_FOUND, BAD_REQUEST, or an error of the archive.
     """
-    alarm = request.alarm and escape_path(request.alarm)
-    request = replace(request, twin_id=view.twin(request.twin_id).twin_id, alarm=alarm)
+    view.twin(request.twin_id)
     prover = Prover(view, progress=progress)
-    scope = Scope(view, request, min(view.height, prover.builder.certified(None)))
+    scope = Scope.of(view, request, min(view.height, prover.builder.certified(None)))
     if request.alarm:
-        return excursion_case(scope, prover, progress, ask)
+        return excursion_case(scope, found or find(view, request), prover, progress, ask)
+    request = scope.request
     size = request.kilobytes * 1_000
     frame = len(prover.builder.bundle(CaseClaim(request.twin_id, (), ())))
     draft = Draft(prover.builder, proof_rights(view), max(size - frame - 1, size // 2))

@@ -13,7 +13,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece
-from twinledger.mirror.cases.finding import SHORTER, find, scan
+from twinledger.mirror.cases.finding import SHORTER, Finding
 from twinledger.mirror.cases.private_series import AskNode
 from twinledger.mirror.cases.request import Case, CaseNotes
 from twinledger.mirror.cases.scope import Scope, event_time
@@ -48,10 +48,11 @@ _SALES_MAX: Final = 40
 _RECEIPT_BYTES_MAX: Final = 20_000
 
 
-def excursion_case(scope: Scope, prover: Prover, progress: OnProgress, ask: AskNode | None) -> Case:
+def excursion_case(
+    scope: Scope, found: Finding, prover: Prover, progress: OnProgress, ask: AskNode | None
+) -> Case:
     """Returns the verified evidence for the alarm of a request."""
-    progress("Finding the excursion", 0, 0)
-    building = _Building(scope, prover)
+    building = _Building(scope, found, prover)
     progress("Choosing the evidence", 0, 0)
     building.add_readings(ask)
     building.add_clause()
@@ -60,7 +61,7 @@ def excursion_case(scope: Scope, prover: Prover, progress: OnProgress, ask: AskN
     progress("Verifying the file", 0, 0)
     proof = building.computed() or building.stated()
     discloses = tuple(proof.proven.claim.facts["discloses"])
-    notes = CaseNotes(discloses, tuple(scope.choices), tuple(scope.left_out))
+    notes = CaseNotes(discloses, (*found.choices, *scope.choices), tuple(found.left_out))
     return Case(scope.twin_id, proof, notes)
 
 
@@ -78,15 +79,12 @@ class _Building:
     An old state is derived from the blocks before it, and in that order each is read only once.
     """
 
-    def __init__(self, scope: Scope, prover: Prover) -> None:
+    def __init__(self, scope: Scope, found: Finding, prover: Prover) -> None:
         self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
         self._draft = Draft(prover.builder, proof_rights(scope.view), MAX_BYTES)
-        self._found = found = find(scope)
+        self._found, self._layers = found, found.layers
         self._period = found.from_us, found.to_us
         self._clause = Clause(found.inputs.condition.rule)
-        self._layers = [
-            scan(self._view, found.inputs, *self._period, as_recorded=it) for it in (False, True)
-        ]
         self._series = self._main_series()
         self._readings: list[Reading] = []
         self._hours: dict[int, PeriodRecord] = {}

@@ -14,6 +14,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.alarms import access, queries
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
+from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.cases.scope import Scope
 from twinledger.mirror.episodes import readings
 from twinledger.mirror.episodes.lookups import height_at
@@ -49,12 +50,21 @@ class Scanned(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A clause, all that it reads of the twin, and a period of whole hours."""
+    """A clause, all that it reads of the twin, and a period of whole hours.
+
+    Attributes:
+        layers: The period with its corrections, and as it was recorded.
+        choices: As in `CaseNotes`.
+        left_out: As in `CaseNotes`.
+    """
 
     rule: str
     inputs: Inputs
     from_us: int
     to_us: int
+    layers: list[Scanned]
+    choices: list[str]
+    left_out: list[str]
 
 
 def alarm_names(view: View, twin_id: str) -> list[str]:
@@ -65,9 +75,14 @@ def alarm_names(view: View, twin_id: str) -> list[str]:
     return sorted(it for it in names if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it}"))
 
 
-def find(scope: Scope) -> Finding:
-    """Chooses what the request leaves open, and notes that. Raises BAD_REQUEST or ACCESS_DENIED."""
-    view, request = scope.view, scope.request
+def find(view: View, request: CaseRequest) -> Finding:
+    """Chooses what the request leaves open. It reads private samples from the view's lake.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, BAD_REQUEST or ACCESS_DENIED.
+    """
+    scope = Scope.of(view, request, view.height)
+    request = scope.request
     if request.alarm not in (known := alarm_names(view, scope.twin_id)):
         detail = f"no rule raises an alarm {excerpt(request.alarm)} on {scope.twin_id}"
         advice = "For an alarm that a device or a person raised, ask for evidence of a period."
@@ -103,7 +118,8 @@ def find(scope: Scope) -> Finding:
         scope.choices.append(
             f"The period has whole hours: from {moment(period[0])} to {moment(period[1])}."
         )
-    return Finding(rule, inputs, *period)
+    layers = [scan(view, inputs, *period, as_recorded=it) for it in (False, True)]
+    return Finding(rule, inputs, *period, layers, scope.choices, scope.left_out)
 
 
 def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:

@@ -1,7 +1,7 @@
 """The scope of a case: its period, the heights that may be shown, and the chosen values."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from sqlalchemy import FromClause, Row, Select, and_, case, func, select
@@ -52,6 +52,13 @@ class Scope:
     links: set[tuple[str, str]] = field(default_factory=set)
     choices: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, view: View, request: CaseRequest, newest: int) -> "Scope":
+        """Returns the scope of a request with names as typed. Raises TWIN_NOT_FOUND or BAD_PATH."""
+        twin_id, alarm = view.twin(request.twin_id).twin_id, request.alarm
+        request = replace(request, twin_id=twin_id, alarm=alarm and escape_path(alarm))
+        return cls(view, request, newest)
 
     @property
     def twin_id(self) -> TwinId:

@@ -136,7 +136,8 @@ class Judge:
                 yield from self._limits(each, -sign if node.name == "!" else sign)
             return
         is_inclusive = node.name.endswith("=") == (sign == 1)
-        for own, other, side in ((*node.arguments, 1), (*reversed(node.arguments), -1)):
+        left, right = node.arguments
+        for own, other, side in ((left, right, 1), (right, left, -1)):
             is_series = own.name == "read" and own.content == self.path
             if is_series and is_number(number := self._operand(other)):
                 yield Limit(number, sign * side * (1 if ">" in node.name else -1), is_inclusive)

@@ -10,6 +10,7 @@ from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, Receipt
 from twinledger.proofs.checking.case import STATES_MAX, check_receipts, disclosed_operations
 from twinledger.proofs.checking.reads import check_ascending, check_value, checked_part
@@ -96,7 +97,7 @@ def _state(state: BlockState, head: Checkpoint) -> State:
             check_value(header, each)
     leaves = {each.leaf.key.decode(): decode(each.leaf.record) for each in part.leaves}
     values = {each.key: each.value for each in state.values}
-    return State(header, TwinRecord.decode(part.id, part.record), leaves, values)
+    return State(header, TwinRecord.decode(TwinId(part.id), part.record), leaves, values)
 
 
 def _events(claim: ExcursionClaim, headers: list[BlockHeader]) -> Iterator[Happened]:

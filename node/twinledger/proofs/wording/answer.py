@@ -1,4 +1,4 @@
-"""The answer of the evidence for an alarm: when, how long and with whom, in at most 54 words.
+"""The answer of the evidence for an alarm: when, how long and with whom, in at most 53 words.
 
 It has three lengths, and the longest that fits is taken. Each has every warning.
 """
@@ -6,6 +6,7 @@ It has three lengths, and the longest that fits is taken. Each has every warning
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Final
 
 from twinledger.ledger.limits import DAY_US
@@ -18,7 +19,7 @@ from twinledger.proofs.wording.clauses import minutes
 from twinledger.proofs.wording.phrases import day, moment, name, plural, some, value
 from twinledger.twins.custody import CustodyKind
 
-WORDS_MAX: Final = 54
+WORDS_MAX: Final = 53
 """The page adds the verdict and its buttons."""
 
 _FULL, _SUMMED, _TERSE = range(3)
@@ -149,7 +150,7 @@ def _warnings(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
         if start_us - previous_us > GAP_US and before.custodian != figures.shares[0].leg.custodian:
             when = "" if is_terse else f" at {_time(previous_us, start_us)},"
             yield f"The last good reading was{when} with {name(before.custodian)}."
-    if gap_us := sum(each.gap_us for each in figures.shares):
+    if gap_us := sum(each.gap_us for each in figures.shares) if excursions else _unread_us(it):
         yield f"No readings for {minutes(gap_us)}{'' if is_terse else ' of it'}."
     if is_terse and any(each.leg.kind == CustodyKind.TAKE_OVER for each in figures.shares):
         yield "A take-over is UNSIGNED."
@@ -157,6 +158,13 @@ def _warnings(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
         yield "Readings are MISSING." if is_terse else "Private readings are MISSING or disputed."
     if not it.terms.was_in_force:
         yield "Clause UNCONFIRMED." if is_terse else "The clause is NOT shown to have applied then."
+
+
+def _unread_us(it: Excursion) -> int:
+    """Returns the length of the period's gaps, in which an excursion would have gone unseen."""
+    times_us = sorted(us for us, content in it.readings.current if content is not None)
+    ends_us = pairwise([it.claim.from_us, *times_us, it.claim.to_us])
+    return sum(end - start for start, end in ends_us if end - start > GAP_US)
 
 
 def _clock(time_us: int) -> str:

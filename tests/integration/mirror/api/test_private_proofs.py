@@ -104,8 +104,7 @@ def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dro
     heat = [(START_US + n * HOUR_US // 6, 12.5 if 8 <= n < 13 else 5.0) for n in range(24)]
     receipts = ward.ledger.twins.record("crate", {"heat": heat}, readers=[f"identity:{NURSE}"])
     ward.wait_for(receipts[-1].height)
-    request = CaseRequest("crate", START_US, START_US + 4 * HOUR_US, alarm="warm")
-    proof = ward.run(make_case(ward.mirror, "utility/admin", request)).proof
+    proof = ward.run(make_case(ward.mirror, NURSE, CaseRequest("crate", alarm="warm"))).proof
     assert proof.proven.summary[0].endswith(
         "50 minutes, peak 12.5. utility (the owner) had it the whole time."
     )
@@ -115,5 +114,6 @@ def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dro
         verify(
             replace(bundle, claim=replace(bundle.claim, private=())).encode(), proof.proven.chain_id
         )
+    request = CaseRequest("crate", START_US, START_US + 4 * HOUR_US, alarm="warm")
     with refused(Code.SERIES_IS_PRIVATE):
         ward.run(make_case(ward.mirror, GUEST, request))

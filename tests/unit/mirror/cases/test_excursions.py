@@ -59,7 +59,7 @@ def answer(trips, verifiers):
 
     def of(case, chain=trips):
         assert verifiers.agreed([chain.file(case)]) == {"PROVEN": 1}
-        assert len(facts(case)["answer"].split()) <= 54
+        assert len(facts(case)["answer"].split()) <= 53
         return facts(case)["answer"]
 
     return of
@@ -106,6 +106,11 @@ def test_a_period_that_cuts_the_excursion_says_so(trips, cases, answer):
     assert "had no excursion from 12:00" in answer(
         trips.evidence("goes-on", at("12:00"), at("14:00"))
     )
+
+
+def test_a_period_without_an_excursion_says_how_long_the_logger_was_silent(trips, cases, answer):
+    silent = answer(trips.evidence("unseen-start", at("08:00"), at("10:00")))
+    assert silent.endswith("in 13 readings. No readings for 60 minutes of it.")
 
 
 def test_the_first_and_the_last_reading_of_a_series_are_no_cut(trips, answer):

@@ -45,8 +45,8 @@ async def _open(visit: Visit, twin_id: str) -> None:
         await make(_request(twin_id, fields, has_values=bool(offered)))
 
     async def submit_alarm(fields: forms.Fields) -> None:
-        period = (_time_us(fields.get(each, "")) for each in ("since", "until"))
-        await make(CaseRequest(twin_id, *period, alarm=fields.get("alarm", "")))
+        from_us, to_us = (_time_us(fields.get(each, "")) for each in ("since", "until"))
+        await make(CaseRequest(twin_id, from_us, to_us, alarm=fields.get("alarm", "")))
 
     async def make(request: CaseRequest) -> None:
         with waiting:

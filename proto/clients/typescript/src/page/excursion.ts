@@ -53,6 +53,6 @@ export function tripOf(it: CheckedExcursion): Trip {
     ]),
     legs,
     excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
-    caption: `The sender chose the period: ${dated(it.fromUs)} to ${dated(it.toUs)} UTC.`,
+    caption: `The sender chose the period: ${dated(it.fromUs)} to ${dated(it.toUs)} UTC. The ledger is shown as of ${dated(it.header.timeUs)}.`,
   };
 }

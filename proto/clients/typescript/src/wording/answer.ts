@@ -1,9 +1,10 @@
 /**
- * The answer of the evidence for an alarm: when, how long and with whom, in at most 54 words.
+ * The answer of the evidence for an alarm: when, how long and with whom, in at most 53 words.
  *
  * It has three lengths, and the longest that fits is taken. Each has every warning.
  */
 
+import { natural } from "../core/bytes.js";
 import { memberOf } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
 import { GAP_US, legAt, sum } from "../verify/excursions/episodes.js";
@@ -21,7 +22,7 @@ import { day, grouped, moment } from "./formats.js";
 import { name, plural, some, value } from "./phrases.js";
 
 /** The page adds the verdict and its buttons. */
-const WORDS_MAX = 54;
+const WORDS_MAX = 53;
 const SHARES_MAX = 4;
 
 type Length = "full" | "summed" | "terse";
@@ -107,7 +108,7 @@ function* custodians(
     yield `${some([...givers], 1)} did NOT sign the take-over.`;
 }
 
-export function holder({ custodian, kind }: Leg): string {
+function holder({ custodian, kind }: Leg): string {
   return name(custodian) + (kind === "owner" ? " (the owner)" : "");
 }
 
@@ -160,7 +161,7 @@ function* warnings(
     if (before !== shares[0]?.leg.custodian)
       yield `The last good reading was${when} with ${name(before)}.`;
   }
-  const gapUs = sum(shares.map((each) => each.gapUs));
+  const gapUs = first ? sum(shares.map((each) => each.gapUs)) : unreadUs(it);
   if (gapUs) yield `No readings for ${minutes(gapUs)}${isTerse ? "" : " of it"}.`;
   if (isTerse && shares.some(({ leg }) => leg.kind === "take-over"))
     yield "A take-over is UNSIGNED.";
@@ -172,7 +173,16 @@ function* warnings(
   }
 }
 
-export function clock(timeUs: bigint): string {
+/** Returns the length of the period's gaps, in which an excursion would have gone unseen. */
+function unreadUs({ readings, fromUs, toUs }: CheckedExcursion): bigint {
+  const timesUs = readings.current
+    .flatMap((it) => (it.value === null ? [] : it.timeUs))
+    .sort(natural);
+  const lengthsUs = [...timesUs, toUs].map((endUs, at) => endUs - (timesUs[at - 1] ?? fromUs));
+  return sum(lengthsUs.filter((each) => each > GAP_US));
+}
+
+function clock(timeUs: bigint): string {
   return moment(timeUs).slice(-12, -7);
 }
 
