@@ -166,6 +166,13 @@ func (a Approvals) Approve(ctx context.Context, approval *Approval, terms Accept
 			return "", nil, errorf(ErrProtocolUnknown, "approval %d is newer than this client", now.Number)
 		}
 	}
+	for _, operation := range now.Operations {
+		over := operation.GetHandOver()
+		isOf := func(condition *pb.TwinCondition) bool { return condition.TwinId == over.GetTwinId() }
+		if over != nil && over.Receiver == a.ledger.member() && !slices.ContainsFunc(now.Conditions, isOf) {
+			return "", nil, errorf(ErrBadHandOver, "whoever has %s has not signed, so you cannot see its condition", printable(over.TwinId))
+		}
+	}
 	for _, condition := range now.Conditions {
 		if condition.AlarmHeight > terms.Seen && now.gives(condition.TwinId, a.ledger.member()) {
 			return "", nil, errorf(ErrAlarmUnseen, "%s", printable(alarmsOf(condition)))

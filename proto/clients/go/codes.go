@@ -102,7 +102,7 @@ const (
 	ErrPropertyNotFound Code = "PROPERTY_NOT_FOUND"
 	// ErrTooManyProperties: The twin would have more properties than the consortium allows.
 	ErrTooManyProperties Code = "TOO_MANY_PROPERTIES"
-	// ErrTooMuchReplaced: The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models or approvals.
+	// ErrTooMuchReplaced: The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models, approvals or private series.
 	ErrTooMuchReplaced Code = "TOO_MUCH_REPLACED"
 	// ErrValueIsLate: The twin already has a value that was observed later.
 	ErrValueIsLate Code = "VALUE_IS_LATE"
@@ -845,7 +845,7 @@ var catalogue = []catalogueEntry{
 	{ErrBadValue, "The ledger cannot store this value", "Use a number, text, true or false, null, bytes, a time with its zone, a list or a map (docs/json.md).", false},
 	{ErrPropertyNotFound, "The twin has no such property", "Read the twin to see its properties.", false},
 	{ErrTooManyProperties, "The twin would have more properties than the consortium allows", "Delete properties, or split the thing into several related twins.", false},
-	{ErrTooMuchReplaced, "The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models or approvals", "Spread its changes over several transactions.", false},
+	{ErrTooMuchReplaced, "The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models, approvals or private series", "Spread its changes over several transactions. For a hand-over, take fewer parts at once.", false},
 	{ErrValueIsLate, "The twin already has a value that was observed later", "Nothing was changed, so the newer value stays. To replace it anyway, send the update without --unless-late (in a program: unless_late).", false},
 	{ErrIncrementOverflow, "The sum is too large to be stored without loss", "Set the property to a value that leaves room.", false},
 	{ErrBadRelationship, "The relationship's name is not allowed", "Use 1 to 64 printable characters, with no space at either end. Any but letters A-Z and a-z, digits and '_' is escaped, and counts as about four (docs/names.md). The relationship of a model's component is named like motor.drives.", false},

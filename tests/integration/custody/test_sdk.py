@@ -94,7 +94,7 @@ def test_a_request_from_a_company_that_does_not_have_the_box_discloses_nothing(s
     asking = op.ask_approval([op.hand_over(box, "maker", "swift")], ["member:swift"], "curious")
     number = int(site.client(POLAR).submit(asking).events[0].subject)
     assert look(site, SWIFT, number).conditions == ()
-    assert not accept(site, SWIFT, number).executed
+    assert refusal(accept, site, SWIFT, number).code is Code.BAD_HAND_OVER
     assert holder(site, box) == "maker"
     accept(site, POLAR, offer(site, DOCK, box, "polar"), seen=2**62)
     assert holder(site, box) == "polar"

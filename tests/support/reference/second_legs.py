@@ -58,16 +58,14 @@ def new_legs(self: Any, twin_id: str, new: Any) -> list[Any]:
 
 def hand_over(self: Any, m: Any, private: Map) -> None:
     """Cuts the series of a twin whose terms are kept, and whose entry is written."""
-    since_us, noted, sold = (
-        entries_of(self, m.twin_id)[-1]["since_us"],
-        {*private["collections"]},
-        [],
-    )
+    entry, noted, sold = entries_of(self, m.twin_id)[-1], {*private["collections"]}, []
+    since_us, signer = entry["since_us"], entry["kind"] == "hand-over" and entry["giver"]
     for name in private["series"]:
         bindings = self.bindings(m.twin_id, name)
         is_small = self.size(m.twin_id) - private["sold_size"] <= 768 * 1024
         cut = [it for it in bindings if it.named and not it.closed]
         cut = [it for it in cut if it.stop > since_us and it.stop > it.start]
+        cut = [it for it in cut if not it.sold or it.custodian == signer]
         for it in cut:
             parts = _cut(self, it, max(since_us, it.start), m.receiver)
             if not (is_small and _fits(private, bindings, parts, 192, 48)):

@@ -46,6 +46,18 @@ def _twins(conditions: Sequence[TwinCondition]) -> str:
     return listing([first, plural(others, "other twin")]) if others else first
 
 
+def require_offered(
+    operations: Sequence[Operation], conditions: Sequence[TwinCondition], member: str
+) -> None:
+    """Refuses to take a twin whose condition is not shown, as before its custodian has signed."""
+    known = {each.twin_id for each in conditions}
+    for each in moves_in(operations):
+        if each.receiver == member and not each.is_sale and each.twin_id not in known:
+            detail = f"whoever has {each.twin_id} has not signed, so you cannot see its condition"
+            advice = "Accept it after that member has approved it too, or decline it."
+            raise LedgerError(Code.BAD_HAND_OVER, detail, next_step=advice)
+
+
 def check_seen(
     operations: Sequence[Operation],
     conditions: Sequence[TwinCondition],

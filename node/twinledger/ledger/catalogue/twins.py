@@ -96,8 +96,8 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.TOO_MUCH_REPLACED: Entry(
         "The transaction would replace or delete too many large values at once, or read too much of"
-        " large fleet rules, models or approvals",
-        "Spread its changes over several transactions.",
+        " large fleet rules, models, approvals or private series",
+        "Spread its changes over several transactions. For a hand-over, take fewer parts at once.",
         STATE,
     ),
     Code.VALUE_IS_LATE: Entry(

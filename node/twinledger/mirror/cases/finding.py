@@ -190,5 +190,7 @@ def _around_excursions(
     if not ends_us:
         detail = f"the readings of {scope.twin_id} have no alarm {excerpt(scope.request.alarm)}"
         advice = "To prove that a period had none, name its beginning and its end."
+        if any(it.bound for it in inputs.sources):
+            detail += ", as far as you may read the private ones and this mirror has them yet"
         raise LedgerError(Code.BAD_REQUEST, detail, next_step=advice)
     return min(ends_us), max(ends_us)

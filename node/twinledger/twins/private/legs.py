@@ -19,7 +19,7 @@ from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateDraft, StateView
 from twinledger.twins import custody, tallies
 from twinledger.twins.access_rules import CUSTODIAN
-from twinledger.twins.custody import CustodyEntry
+from twinledger.twins.custody import CustodyEntry, CustodyKind
 from twinledger.twins.private import bindings, changing
 from twinledger.twins.private.bindings import PrivateSeries, PrivateTwin, SeriesBinding
 from twinledger.twins.private.collections import Change, Collection, is_custodian
@@ -152,6 +152,8 @@ class _Cutting:
         for position, it in enumerate(series.bindings):
             if not it.named or it.closed or it.to_us <= max(it.from_us, self._entry.since_us):
                 continue
+            if it.sold and not self._is_signed_by(it.custodian):  # or a buyer could take the leg
+                continue
             after[position], parts = self._parts(it, self._entry.receiver)
             if not (has_room and self._fits(after, parts, BINDINGS_MAX, _COLLECTIONS_MAX)):
                 readers = resolved(it.named, it.owner, it.owner)
@@ -165,6 +167,9 @@ class _Cutting:
         if after != [*series.bindings]:
             changed = PrivateSeries(series.name, series.number, tuple(after), self._entry.origin)
             changing.store_series(self._state, self._twin_id, changed, self._context)
+
+    def _is_signed_by(self, giver: str) -> bool:
+        return self._entry.kind is CustodyKind.HAND_OVER and self._entry.giver == giver
 
     def _parts(
         self, it: SeriesBinding, receiver: MemberName

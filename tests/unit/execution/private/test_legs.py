@@ -107,6 +107,22 @@ def test_a_hand_over_from_before_a_change_of_readers_or_a_sale_cuts_the_ended_pe
     assert chain.outcome(written) == "COLLECTION_CHANGED"
 
 
+@pytest.mark.parametrize("is_in_transit", [False, True])
+def test_a_buyer_cannot_take_the_sellers_late_samples_by_a_hand_over_of_the_past(is_in_transit):
+    chain = with_carriers(Both)
+    do(chain, bind(*FOLLOWING))
+    if is_in_transit:
+        hand(chain, "polar", at(8))
+    do(chain, op.transfer_twin("pump", "maker"), by=[UTILITY, MAKER])
+    before = takers(chain, 9, 11)
+    if is_in_transit:
+        do(chain, op.report_custody("pump", "polar", "silent", lost=False), by=[MAKER])
+        do(chain, op.hand_over("pump", "polar", "maker", at=at(9)), by=[MAKER])
+    else:
+        hand(chain, "swift", at(9))
+    assert takers(chain, 9, 11) == before
+
+
 def test_a_sale_ends_the_readers_of_the_seller_and_the_buyer_names_its_own():
     chain = with_carriers(Both)
     do(chain, bind(*FOLLOWING))

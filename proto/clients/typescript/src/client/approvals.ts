@@ -149,6 +149,13 @@ export class Approvals {
       errorsAs("PROTOCOL_UNKNOWN", () => readMessage(OperationSchema, bytesOf(each)));
     }
     const member = ownMember(this.#sender);
+    for (const { kind } of now.operations) {
+      if (kind.case !== "handOver" || kind.value.receiver !== member) continue;
+      const { twinId } = kind.value;
+      if (now.conditions.some((it) => it.twinId === twinId)) continue;
+      const detail = `whoever has ${twinId} has not signed, so you cannot see its condition`;
+      fail("BAD_HAND_OVER", fromNode(detail));
+    }
     const unseen = now.conditions.find(
       (it) => it.alarmHeight > seen && gives(now, it.twinId, member),
     );
