@@ -99,7 +99,7 @@ def test_a_box_goes_to_a_carrier_with_its_time_note_and_reservation(net, dock, c
     grant = op.put_rule(box, op.rule("custodian", [Permission.WRITE]))
     net.client().submit(grant, certified=True)
     written = carrier.call("update", twin=box, set={"door": "shut"})
-    history = connected("maker/admin").call("history", twin=box)
+    history = carrier.call("history", twin=box)
     assert [each["version"] for each in history] == [1, 2, 3, 4]
     assert history[-1]["cursor"] == written["cursor"]
 

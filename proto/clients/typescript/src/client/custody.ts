@@ -47,6 +47,8 @@ export async function handOver(
   const terms = { giver: ownMember(sender), receiver: checkText(receiver), observedAtUs };
   const whole = create(HandOverSchema, { ...terms, twinId, note: checkText(note) });
   const moves = new Map([[twinId, whole]]);
+  // A recent head may lack a part that another program has just packed.
+  if (sender.reads.verifies) await sender.reads.light.fetch(limitOf());
   // A map's iterator also yields what is added meanwhile.
   for (const [container, move] of moves) {
     await requireGiver(sender.reads, move, limitOf());
