@@ -11,5 +11,5 @@ Read in this order: ``claims`` (the kinds of claims and their fields), ``bundle`
 ``checking/`` (the individual checks), ``excursions/`` (evidence for an alarm), ``wording/`` (the
 result in plain sentences), ``light_client`` (following the ledger from head to head), ``building/``
 (making bundles from a node's chain), ``visibility`` (what may be proven to whom). They share
-``block_paths``, ``signed_transactions`` and ``series/`` (private series).
+``block_paths``, ``signed_transactions``, ``clauses`` and ``series/`` (private series).
 """

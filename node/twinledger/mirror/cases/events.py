@@ -15,7 +15,7 @@ from twinledger.mirror.cases.scope import LISTED_MAX, Scope, event_time
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.excursions.entries import ENTRIES_MAX
+from twinledger.proofs.checking.custody import ENTRIES_MAX
 from twinledger.twins.custody import entry_key
 from twinledger.twins.effects import EffectRecord
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation

@@ -24,9 +24,9 @@ from twinledger.mirror.proofs.proving import proof_rights, series_attempt
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.old_samples import Need
 from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.proofs.checking.custody import ENTRIES_MAX
 from twinledger.proofs.claims import ExcursionClaim, StatedEpisode
-from twinledger.proofs.excursions.clause import Clause
-from twinledger.proofs.excursions.entries import ENTRIES_MAX
+from twinledger.proofs.clauses import Clause
 from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
 from twinledger.proofs.series.scope import Scope as Hours
 from twinledger.twins.custody import custody_key, entry_key

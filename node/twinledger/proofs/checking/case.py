@@ -22,6 +22,7 @@ from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.ledger.untrusted import quoted
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf, position_of
+from twinledger.proofs.checking.custody import run_of_entries
 from twinledger.proofs.checking.reads import (
     check_ascending,
     check_readable,
@@ -43,8 +44,7 @@ from twinledger.proofs.claims import (
     StateClaim,
     ValueProof,
 )
-from twinledger.proofs.excursions.clause import Clause
-from twinledger.proofs.excursions.entries import run_of_entries
+from twinledger.proofs.clauses import Clause
 from twinledger.proofs.series.result import ProvenSeries, makers_word
 from twinledger.proofs.wording.case import case_limits, case_statements
 from twinledger.proofs.wording.clauses import clause_phrase

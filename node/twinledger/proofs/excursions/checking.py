@@ -19,7 +19,8 @@ from twinledger.proofs.checking.series import series_limits
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import ExcursionClaim
-from twinledger.proofs.excursions.clause import SERIES, Clause, Judge, is_scalar
+from twinledger.proofs.clauses import SERIES, Clause, Judge, is_scalar
+from twinledger.proofs.excursions import sentences
 from twinledger.proofs.excursions.episodes import Episode, scan
 from twinledger.proofs.excursions.legs import check_legs
 from twinledger.proofs.excursions.readings import Readings, check_readings
@@ -27,7 +28,6 @@ from twinledger.proofs.excursions.records import Records, State
 from twinledger.proofs.excursions.result import Excursion, Figures, Terms
 from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import GapKind
-from twinledger.proofs.wording import excursion as wording
 from twinledger.twins.records import Origin
 from twinledger.twins.rules.binding import Followed, followed_key
 from twinledger.twins.rules.deciding import entry_at, leaf_keys
@@ -52,10 +52,10 @@ def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
     it = read_excursion(claim, head)
     private = series_limits(it.readings.private) if it.readings.private else ()
     later = head.height - it.records.last.header.height
-    limits = dict.fromkeys((*wording.limits(it, later), *private, TRUTH_NOT_PROVEN))
-    summary = tuple(wording.summary(it))
-    facts = it.to_json() | {"answer": summary[0], "discloses": [*wording.disclosure(it)]}
-    statements = (*wording.statements(it), *(f"Disclosed: {each}" for each in facts["discloses"]))
+    limits = dict.fromkeys((*sentences.limits(it, later), *private, TRUTH_NOT_PROVEN))
+    summary = tuple(sentences.summary(it))
+    facts = it.to_json() | {"answer": summary[0], "discloses": [*sentences.disclosure(it)]}
+    statements = (*sentences.statements(it), *(f"Disclosed: {each}" for each in facts["discloses"]))
     return CheckedClaim(it.records.last.header, statements, tuple(limits), facts, summary=summary)
 
 

@@ -13,7 +13,7 @@ from operator import attrgetter, itemgetter
 from typing import Final
 
 from twinledger.ledger.limits import MINUTE_US
-from twinledger.proofs.excursions.clause import Judge, Outcome, is_number
+from twinledger.proofs.clauses import Judge, Outcome, is_number
 from twinledger.proofs.excursions.legs import Leg
 from twinledger.proofs.excursions.readings import Reading
 

@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import EventKind
+from twinledger.proofs.checking.custody import run_of_entries
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import ExcursionClaim
-from twinledger.proofs.excursions.entries import run_of_entries
 from twinledger.proofs.excursions.records import Records, State
 from twinledger.proofs.series.excerpts import require
 from twinledger.twins.custody import CustodyEntry, CustodyRecord, custody_key, entry_key

@@ -17,7 +17,7 @@ from twinledger.proofs.checking.series import read_series
 from twinledger.proofs.checking.totals import ProvenTotals, check_samples, totals_in
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import ExcursionClaim, StateClaim
-from twinledger.proofs.excursions.clause import SERIES
+from twinledger.proofs.clauses import SERIES
 from twinledger.proofs.excursions.records import Records
 from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import Gap, GapKind

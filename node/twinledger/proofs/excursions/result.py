@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from twinledger.ledger.json_form import to_json, value_to_json
 from twinledger.proofs.claims import ExcursionClaim
-from twinledger.proofs.excursions.clause import Clause, Judge
+from twinledger.proofs.clauses import Clause, Judge
 from twinledger.proofs.excursions.episodes import Episode, Share, shares_of, worst
 from twinledger.proofs.excursions.legs import Leg
 from twinledger.proofs.excursions.readings import Readings

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.ledger.limits import MINUTE_US
-from twinledger.proofs.excursions.clause import Clause
+from twinledger.proofs.clauses import Clause
 from twinledger.proofs.wording.phrases import name, names, plural, value
 from twinledger.twins.rules.expressions import Node
 

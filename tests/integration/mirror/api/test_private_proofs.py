@@ -1,23 +1,27 @@
 """Proofs and evidence of private series from a node, and through a mirror that may read all."""
 
+import asyncio
 import struct
 import time
 from dataclasses import replace
 
 import pytest
 
+from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
 from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import HOUR_US, Rig, rig_in
+from tests.support.proofs.files import ProofFile
 from twinledger.cli.shell.proving import print_condition
 from twinledger.client import Code, LedgerWarning, proofs
 from twinledger.client import operations as op
+from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import CaseRequest
+from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.proofs import proving
 from twinledger.portal.explorer.claims import Checked
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.verify import verify
 
 NURSE, DOCTOR, GUEST = "utility/nurse", "utility/doctor", "utility/guest"
 START_US = (time.time_ns() // 1_000 // HOUR_US - 5) * HOUR_US
@@ -98,22 +102,37 @@ def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(war
     assert "sealed or confirmed" in capsys.readouterr().out
 
 
-def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dropped(ward: Rig):
+@pytest.fixture
+def lake(ward: Rig):
+    """Has the mirror take in private samples."""
+
+    async def start():
+        samples = PrivateSamples(ward.mirror.database, ward.database_url, ward.mirror.follower)
+        return asyncio.create_task(samples.run())
+
+    task = ward.run(start())
+    yield ward.mirror.follower.lake
+    ward.run(cancel_and_wait(task))
+
+
+def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dropped(
+    ward: Rig, lake, verifiers
+):
     rule = "edition 2 when telemetry.heat > 8 for 30m then raise warm"
     ward.write(op.create_twin("crate"), *adopted(definition(rule, "cold", 'twin "crate"')))
     heat = [(START_US + n * HOUR_US // 6, 12.5 if 8 <= n < 13 else 5.0) for n in range(24)]
-    receipts = ward.ledger.twins.record("crate", {"heat": heat}, readers=[f"identity:{NURSE}"])
-    ward.wait_for(receipts[-1].height)
+    ward.write(op.bind_series("crate", ["heat"], [f"identity:{NURSE}"]))
+    ward.ledger.twins.record("crate", {"heat": heat})
+    ward.run(lake.wait_for_height(ward.ledger.linearize()))
     proof = ward.run(make_case(ward.mirror, NURSE, CaseRequest("crate", alarm="warm"))).proof
     assert proof.proven.summary[0].endswith(
         "50 minutes, peak 12.5. utility (the owner) had it the whole time."
     )
     assert (proof.proven.is_complete, proof.proven.is_private) == (True, True)
     bundle = Bundle.decode(proof.raw)
-    with refused(Code.PROOF_STATE):
-        verify(
-            replace(bundle, claim=replace(bundle.claim, private=())).encode(), proof.proven.chain_id
-        )
+    dropped = replace(bundle, claim=replace(bundle.claim, private=())).encode()
+    files = [ProofFile("crate", raw, proof.proven.chain_id) for raw in (proof.raw, dropped)]
+    assert verifiers.agreed(files) == {"PROVEN": 1, "PROOF_STATE": 1}
     request = CaseRequest("crate", START_US, START_US + 4 * HOUR_US, alarm="warm")
     with refused(Code.SERIES_IS_PRIVATE):
         ward.run(make_case(ward.mirror, GUEST, request))

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from twinledger.ledger.json_form import to_json
-from twinledger.proofs.excursions.clause import SERIES
+from twinledger.proofs.clauses import SERIES
+from twinledger.proofs.excursions.answer import answer
 from twinledger.proofs.excursions.episodes import Episode, shares_of
 from twinledger.proofs.excursions.legs import OWNER
 from twinledger.proofs.excursions.result import Excursion
-from twinledger.proofs.wording.answer import answer
 from twinledger.proofs.wording.clauses import clause_phrase, minutes, path_text
 from twinledger.proofs.wording.custody import custody_sentence, recording_sentence
 from twinledger.proofs.wording.phrases import (

@@ -11,7 +11,7 @@ from typing import Final
 
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import member_of
-from twinledger.proofs.excursions.clause import SERIES
+from twinledger.proofs.clauses import SERIES
 from twinledger.proofs.excursions.episodes import GAP_US, Share, leg_at
 from twinledger.proofs.excursions.legs import OWNER, Leg
 from twinledger.proofs.excursions.result import Excursion, Figures
