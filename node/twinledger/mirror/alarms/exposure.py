@@ -23,7 +23,7 @@ from twinledger.mirror.alarms.exposure_sums import (
 )
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import refuse_when_late
-from twinledger.mirror.episodes.pieces import END_US, Episode, State
+from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, State
 from twinledger.mirror.episodes.readings import Lookup, nearest
 from twinledger.mirror.episodes.sources import Inputs, block_time_us, inputs_of
 from twinledger.mirror.episodes.splices import OF_LAYER, episode_of
@@ -52,7 +52,8 @@ class _Subject:
     """A track as one reader has it. `blind` has the periods that are not checked, with reasons.
 
     `period` is the time that is asked about, and `is_given` says up to which of its ends readings
-    are expected.
+    are expected. `cut_us` is when the twin was retired or the rule ended, if that is about samples.
+    No reading ends an episode there, so it counts only up to its last one, like one that is open.
     """
 
     store: Connection
@@ -64,6 +65,7 @@ class _Subject:
     period: Period = ALWAYS
     is_given: tuple[bool, bool] = (False, False)
     member: str = ""
+    cut_us: int = END_US
 
     def clear(self) -> Iterator[Period]:
         """Yields the times between the blind ones."""
@@ -239,8 +241,10 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         it.inputs = inputs
         for stale in track.backlog:
             it.blind += [(stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY)]
-        if track.until_height:
-            it.blind += [(block_time_us(view, track.until_height), END_US, "the rule has ended")]
+        until_us = block_time_us(view, track.until_height) if track.until_height else END_US
+        it.blind += [(until_us, END_US, "the rule has ended")] * bool(track.until_height)
+        if inputs.condition.has_samples:
+            it.cut_us = min(until_us, inputs.end_us)
         for source in inputs.sources if it.store is not view.connection else ():
             lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in source.lost]
         if any(each.lost for each in inputs.sources) and track.backlog:
@@ -300,8 +304,11 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
         reasons.add("the period has no readings")
     elif has_samples and it.has_blank and not reasons:
         reasons.add("a part of the period has no readings")
-    query = f"""SELECT state, reason, count(*), sum(held_us), min(start_us), max(counted_us),
-        count(end_us), sum(gap_us) {_NEAR} GROUP BY state, reason"""
+    tail = f"CASE WHEN end_us = {it.cut_us:d} THEN counted_us - moment_us ELSE 0 END"
+    query = f"""SELECT state, reason, count(*), sum(held_us - {tail}), min(start_us),
+        max(counted_us - {tail}), count(nullif(end_us, {it.cut_us:d})),
+        sum(gap_us - CASE WHEN {tail} > {GAP_US:d} THEN {tail} ELSE 0 END)
+        {_NEAR} GROUP BY state, reason"""
     for as_recorded in it.track.layers:
         count = held_us = open_us = gap_us = 0
         for part in filter(None, (period.within(clear) for clear in it.clear())):
@@ -314,7 +321,7 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
                 outside_us = max(part.from_us - first_us, 0) + max(last_us - part.to_us, 0)
                 count, held_us = count + number, held_us + max(int(sum_us) - outside_us, 0)
                 gap_us += int(gaps_us)
-                until_us = min(part.to_us, view.visibility.time_us)
+                until_us = min(part.to_us, view.visibility.time_us, it.cut_us)
                 open_us += max(until_us - max(last_us, part.from_us), 0) * (ended < number)
         held_us, open_us = (held_us, open_us) if has_samples else (held_us + open_us, 0)
         sums.append((count, held_us, open_us, min(gap_us, held_us)))
@@ -330,10 +337,18 @@ def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
     start_us, end_us = max(it.start_us, clear.from_us), min(it.to_us, clear.to_us)
     if it.state != State.HELD:
         return Spell(start_us, _end(end_us), not_checked=it.reason)
+    if it.end_us == subject.cut_us:
+        tail_us = it.counted_us - it.moment_us
+        gaps, gap_us = (
+            (it.gaps - 1, it.gap_us - tail_us) if tail_us > GAP_US else (it.gaps, it.gap_us)
+        )
+        it = it._replace(
+            held_us=it.held_us - tail_us, counted_us=it.moment_us, gaps=gaps, gap_us=gap_us
+        )
     if (clear.from_us and it.start_us <= clear.from_us) or (
         clear.to_us < END_US and clear.to_us <= it.to_us
     ):
-        held_us = (it.counted_us if end_us == END_US else end_us) - start_us
+        held_us = min(it.counted_us, end_us) - start_us
         return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
     figures = it.peak, it.peak_us, subject.track.unit, it.gaps, it.gap_us, it.confirmed
     return Spell(start_us, it.end_us, it.held_us, *figures, is_too_short=not it.may_last)

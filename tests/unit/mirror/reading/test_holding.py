@@ -111,6 +111,23 @@ def test_a_value_that_holds_across_a_hand_over_is_split_there(box):
         assert (peaks, minutes_in_sql) == ([("maker", 1, 12), ("utility", 1, 10)], minutes)
 
 
+@pytest.mark.parametrize("ending", [op.retire_twin("box"), op.disable_rule("utility/rule")])
+def test_the_time_after_a_last_warm_reading_counts_for_nobody_when_the_rule_ends(public, ending):
+    public.adopt()
+    public.send([(0, 4.0), (10, 9.0), (25, 10.0)])
+    public.hand(30)
+    public.settle()
+    public.run(ending)
+    public.settle()
+    answer = public.query(exposure.time_out_of_range, "utility/rule", holding=BY_CUSTODIAN)
+    assert {it.member: it.held_us for it in answer.members if it.held_us} == {
+        "utility": 15 * MINUTE_US
+    }
+    assert (answer.gap_us, answer.unconfirmed_us > 0) == (0, True)
+    spells = public.query(exposure.episodes, "utility/rule", "box").items
+    assert [it.held_us for it in spells if not it.not_checked] == [15 * MINUTE_US]
+
+
 def recipes():
     page = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
     section = page.partition("## Who had it when")[2].partition("\n## ")[0]
