@@ -157,7 +157,7 @@ def show(number: int, full: bool, connection: Connection, files: Files) -> None:
     all its fields. A hand-over or a sale begins with the twin's open alarms and its values.
     """
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
-    inspection = inspection_of(preview.conditions if preview else (), connection, files)
+    inspection = inspection_of(number, preview.conditions if preview else (), connection, files)
     if wants_json():
         texts: dict[str, object] = {"rules": [*rules.values()]} if rules else {}
         if inspection.conditions:
@@ -336,7 +336,7 @@ def approve(
     """
     approval_hash = None if expected is None else hex_bytes(expected, _HASH_BYTES, "--hash")
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
-    inspection = inspection_of(preview.conditions if preview else (), connection, files)
+    inspection = inspection_of(number, preview.conditions if preview else (), connection, files)
     if not wants_json():
         print_inspection(inspection, full=full)
         _print_approval(approval, preview, rules, full=full)

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import click
 
@@ -22,8 +22,6 @@ from twinledger.ledger.untrusted import printable
 
 if TYPE_CHECKING:
     from twinledger.mirror.alarms.answers import RaisedAlarm
-
-_ALARMS_MAX: Final = 20
 
 
 @frozen
@@ -55,35 +53,29 @@ class Inspection:
 
 
 def inspection_of(
-    conditions: Sequence[TwinCondition], connection: Connection, files: Files
+    number: int, conditions: Sequence[TwinCondition], connection: Connection, files: Files
 ) -> Inspection:
     """Adds the alarms that the member's mirror has, if that is on this machine."""
     inspection = Inspection(conditions)
-    twin_ids = [each.twin_id for each in conditions]
-    if not twin_ids or not ("://" in files.database or Path(files.database).exists()):
+    if not conditions or not ("://" in files.database or Path(files.database).exists()):
         return inspection
     try:
-        return replace(inspection, mirror_alarms=_mirror_alarms(twin_ids, connection, files))
+        return replace(inspection, mirror_alarms=_mirror_alarms(number, connection, files))
     except (LedgerError, ImportError) as error:
         reason = error.summary if isinstance(error, LedgerError) else "Its extra is not installed."
         warn([Finding("NOT_CHECKED", f"Your mirror's alarms could not be read. {reason}")])
         return inspection
 
 
-def _mirror_alarms(
-    twin_ids: Sequence[str], connection: Connection, files: Files
-) -> list["RaisedAlarm"]:
+def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["RaisedAlarm"]:
     from twinledger.cli.mirror.asking import mirror_reader
-    from twinledger.mirror.alarms import queries
-    from twinledger.mirror.alarms.answers import AlarmFilter
+    from twinledger.mirror.approvals import offered_alarms
 
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
-        pages = [
-            mirror.ask(queries.groups, AlarmFilter.of(twin_id=each), limit=_ALARMS_MAX)
-            for each in twin_ids
-        ]
-    return [group.newest for page in pages for group in page.items]
+        offered, warnings = mirror.ask(offered_alarms.of_approval, number)
+    warn(Finding("NOT_CHECKED", each) for each in warnings)
+    return [alarm for each in offered for alarm, _ in each.alarms]
 
 
 def print_inspection(inspection: Inspection, *, full: bool) -> None:

@@ -145,6 +145,9 @@ class CustodyChanges:
                 return replace(result, simulation=outcome)
             return replace(result, receipt=outcome)
 
+        if signers:
+            text = f"{receiver} takes {twin_id} at once, and is not shown its open alarms."
+            warn([Finding("NOT_CHECKED", f"{text} Look at them first.", twin=twin_id)])
         if photo is not None and not dry_run:
             await send(dry_run=True)  # a hand-over that cannot take place leaves no file
             await _attach(writer, changes[0], custody, Path(photo), seconds)
@@ -244,9 +247,11 @@ async def _parts(
             raise LedgerError(Code.PARTS_UNDECIDED, detail)
         for part, holder in holders.items():
             _check_part(f"{part}, which {container} contains,", holder, first)
-            link = {"container": container, "relationship": name}
+            passage = part, whole.giver, whole.receiver
             changes.append(
-                operations.hand_over(part, whole.giver, whole.receiver, at=request.at, **link)
+                operations.hand_over(
+                    *passage, at=request.at, container=container, relationship=name
+                )
             )
             containers.append(part)
     return changes

@@ -133,6 +133,23 @@ def test_a_buyer_learns_that_the_thing_stays_with_a_carrier_or_its_seller(site, 
     assert (holder(site, box), holder(site, kept)) == ("polar", "maker")
 
 
+@pytest.mark.parametrize(("order", "is_unsure"), [((0, 1), False), ((1, 0), True)])
+def test_a_receiver_learns_that_the_ledger_may_have_missed_an_alarm(site, box, order, is_unsure):
+    rule = f'rule {box} for twin "{box}" when telemetry.heat > 8 for 30m then raise warm'
+    site.client().rules.add(rule, accept=True)
+    trip = [(site.now - timedelta(minutes=90 - 10 * it), 5.0) for it in range(6)]
+    for half in order:
+        site.client().twins.record(box, {"heat": trip[3 * half : 3 * half + 3]})
+    (condition,) = look(site, POLAR, offer(site, DOCK, box, "polar")).conditions
+    assert condition.has_mirror_alarms is is_unsure
+
+
+def test_a_hand_over_with_both_keys_says_that_nobody_was_shown_the_alarms(site, box):
+    both = [site.identity(DOCK), site.identity(POLAR)]
+    with pytest.warns(LedgerWarning, match="not shown its open alarms"):
+        assert site.client(DOCK).custody.hand_over(box, "polar", authors=both).receipt.committed
+
+
 def test_a_search_that_runs_out_of_time_says_where_it_stopped(site, box, monkeypatch):
     site.client().twins.raise_event(box, "warm")
     last = site.client().twins.update(box, set={"lot": "L2"})
@@ -171,7 +188,8 @@ def test_a_giver_is_warned_before_a_series_has_no_room_for_further_legs(site, bo
     site.client().twins.record(box, {"speed": [(site.now, 80.0)]}, readers=["custodian"])
     monkeypatch.setattr(legs, "BINDINGS_MAX", 4)
     with pytest.warns(LedgerWarning, match=f"speed of {box} has room for 3 more legs"):
-        offer(site, DOCK, box, "polar", with_parts=False)
+        number = offer(site, DOCK, box, "polar", with_parts=False)
+    assert look(site, POLAR, number).conditions[0].has_mirror_alarms
 
 
 def test_a_second_offer_waits_until_the_first_is_refused(site, box):

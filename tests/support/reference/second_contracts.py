@@ -83,7 +83,7 @@ class Contracts(Allowances):
     def objects(self, it: Map, kind: str, m: Any, paths: list[str]) -> bool:
         written = it["results"] | it["granted"]
         if kind == "update_twin":
-            is_own = self.authors[0].identity.startswith(name_of(it["version"]) + "@")
+            is_own = self.authors[0].identity == it["version"]
             return not is_own and any(self.objects_to_change(it, m, each) for each in m.changes)
         if kind == "put_sign_off":
             bits = sum(1 << number - 1 for number in m.sign_off.permissions)

@@ -31,8 +31,9 @@ def limit_sentences(conditions: Sequence[TwinCondition]) -> Iterator[str]:
         )
     if unseen := [each for each in conditions if each.has_mirror_alarms]:
         yield (
-            f"Rules of {_twins(unseen)} can open alarms that only a mirror knows, and hide them"
-            " from those who may not read the series. Look in your inbox, or ask the owner."
+            f"The ledger cannot check all readings of {_twins(unseen)}: some are private, late or"
+            " added up. Only their readers' mirrors have all alarms, so ask the giver and the owner"
+            " of that time."
         )
     for each in conditions:
         if each.parts_left:

@@ -106,6 +106,8 @@ def _summed_up(view: View, alarm: RaisedAlarm) -> RaisedAlarm:
 
 def _custodians(view: View, alarm: RaisedAlarm) -> tuple[AlarmCustodian, ...]:
     twin_id, spell = alarm.twin_id, alarm.episode
+    if alarm.rule and spell is None:  # a firing's time does not say who had it when it began
+        return ()
 
     def load() -> list[custody.Tenure]:
         if find_custody(view.state, twin_id) is None:

@@ -17,6 +17,7 @@ from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.series.past_values import version_before
 from twinledger.mirror.reading.view import View
+from twinledger.twins.rules.definitions import ALARMS
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
 MAIN_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")
@@ -211,7 +212,8 @@ class AlarmTable:
         if alarm.state == AlarmState.PENDING and opens_us > self.now_us:
             return alarm._replace(wake_us=opens_us)
         is_unfounded = alarm.verdict == Verdict.UNFOUNDED
-        state, wake_us = AlarmState.UNFOUNDED if is_unfounded else AlarmState.OPEN, None
+        is_dismissed = is_unfounded and not self._is_protected(alarm)
+        state, wake_us = AlarmState.UNFOUNDED if is_dismissed else AlarmState.OPEN, None
         # If a new firing or date puts an episode beyond its closing, it has returned too.
         keeps_closing = alarm.kind in (Kind.EPISODE, Kind.TOTAL) and not is_unfounded
         version = alarm.closed_version if keeps_closing else None
@@ -224,6 +226,13 @@ class AlarmTable:
                 state, wake_us = AlarmState.CLOSED, return_us
                 break
         return alarm._replace(state=state, closed_version=version, wake_us=wake_us)
+
+    def _is_protected(self, alarm: Alarm) -> bool:
+        """Returns whether only its rule's parties may end it. One side can send late samples."""
+        if alarm.kind != Kind.EPISODE or not alarm.firings:
+            return False
+        second = condition_of(self.view, alarm.rule, alarm.rule_version).rule.second
+        return second is not None and ALARMS in second.protects
 
     def closings(self, alarm: Alarm) -> list[Any]:
         """Returns the first and the last closing that cover an alarm, from its present one on."""

@@ -22,16 +22,16 @@ from twinledger.ledger.json_form import record_to_json, refuse, value_to_json
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.alarms.answers import RaisedAlarm
-from twinledger.mirror.approvals import queries
+from twinledger.mirror.approvals import offered_alarms, queries
 from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
+from twinledger.mirror.approvals.offered_alarms import Offered
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
-from twinledger.portal.signing import offered_alarms
-from twinledger.portal.signing.offered_alarms import Offered
 from twinledger.portal.signing.outcomes import wait_for_block
 from twinledger.proofs.wording.phrases import moment
 from twinledger.queries.handing_over import CONTAINS, moves_in
 from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.private.bindings import find_private_twin
 
 _ASKING_S: Final = 6.0
 _CHECKING_S: Final = 15.0
@@ -43,8 +43,8 @@ _SEEN: Final = re.compile(r"([0-9]{1,18})-([0-9a-f]{16}|0)")
 _NO_ALARMS: Final = "0"
 _NO_NODE: Final = "The node did not answer, so values and some alarms are missing."
 _UNSEEN: Final = (
-    "Its rules can open alarms that only the readers of their series see, so there may be more."
-    " Ask the owner if that matters."
+    "There may be more alarms on readings that are hidden from you."
+    " Ask the giver, and whoever owned it during the trip."
 )
 _UNCHECKED: Final = "Its twins may have open alarms that you have not seen: {}."
 
@@ -171,11 +171,18 @@ def _inspection(
         warnings.append(_NO_NODE)
     if unchecked_us := max((it.unchecked_before_us or 0 for it in conditions.values()), default=0):
         warnings.append(f"Hidden alarms from before {moment(unchecked_us)} were not looked for.")
-    if any(each.has_mirror_alarms for each in conditions.values()):
+    unsure = {each.twin_id for each in conditions.values() if each.has_mirror_alarms}
+    if any(_may_hide_readings(view, each) for each in offered if each.move.twin_id in unsure):
         warnings.append(_UNSEEN)
     height = max((each.alarm_height for each in conditions.values()), default=0)
     twins = tuple(_twin(each, conditions.get(each.move.twin_id)) for each in offered)
     return Inspection(f"{height}-{_digest(offered)}", twins, tuple(warnings))
+
+
+def _may_hide_readings(view: View, offered: Offered) -> bool:
+    twin_id = offered.move.twin_id
+    is_private = find_private_twin(view.state, twin_id) is not None
+    return is_private or not offered.rights.reads_all_of(twin_id)
 
 
 def _disclosed(

@@ -15,7 +15,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import member_of
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
@@ -187,7 +186,7 @@ def _clauses(happenings: Sequence[Happening]) -> Iterator[tuple[str, str]]:
     raisers = {who for it in applied if it.operation.HasField("raise_event") for who in it.authors}
     for each in applied:
         added = each.operation.add_rule
-        version = f"{member_of(each.authors[0])}/{added.definition.name}@{added.version}"
+        version = f"{each.authors[0].partition('/')[0]}/{added.definition.name}@{added.version}"
         if added.definition.HasField("when") and version in raisers:
             yield version, clause_phrase(Clause(read_definition(added.definition)))
 

@@ -222,7 +222,7 @@ class Protection:
                 yield self._objection(each, path, "stops the rule from writing it")
 
     def _others(self, author: str) -> list[Contract]:
-        return [each for each in self.contracts if not each.is_author(author)]
+        return [each for each in self.contracts if each.version != author]
 
     def _has_set(self, contract: Contract, path: str) -> bool:
         raw = self._state.get(f"property/{self._twin_id}/{path}".encode())

@@ -143,6 +143,18 @@ def test_another_rule_cannot_undo_it_even_if_it_names_the_same_parties(body):
     assert reported(chain, "pump")["lab/quality"] == "held"
 
 
+def test_another_version_of_the_same_rule_cannot_undo_it_from_a_related_twin():
+    chain = bound(CONTRACT, op.put_rule("pump", op.rule(THEM, [Permission.READ, Permission.WRITE])))
+    chain.submit(WARM)
+    body = "when go == true then set lab.quality = 'fine' on each covers"
+    lever = [op.create_twin("lever"), op.relate("lever", "covers", "pump")]
+    lever += adopted(definition(body, scope='twin "lever"'), "maker", 2)
+    assert chain.submit(*lever, by=[MAKER]).committed
+    firings = fired(chain.submit(op.update_twin("lever", set={"go": True}), by=[MAKER]))
+    assert any("PARTY_MISSING" in each for each in firings)
+    assert reported(chain, "pump")["lab/quality"] == "held"
+
+
 def test_an_approval_waits_for_the_parties_and_then_frees_the_property():
     chain = bound()
     chain.submit(WARM)

@@ -128,6 +128,22 @@ def test_the_time_after_a_last_warm_reading_counts_for_nobody_when_the_rule_ends
     assert [it.held_us for it in spells if not it.not_checked] == [15 * MINUTE_US]
 
 
+@pytest.mark.parametrize(("line", "state"), [("", "unfounded"), ("protects alarms", "open")])
+def test_a_late_cold_sample_dismisses_no_alarm_that_a_contract_protects(public, line, state):
+    public.adopt(f"ends only with utility {line} when telemetry.heat > 8 for 30m then raise warm")
+    public.hand(30)
+    public.send([(0, 4.0), (10, 9.0), (25, 10.0), (45, 12.0), (50, 4.0)])
+    public.settle()
+    public.send([(27, 4.0)])
+    public.settle()
+    assert [it.verdict for it in public.alarms(state) if it.name == "warm"] == ["unfounded"]
+    if state == "open":
+        (alarm,) = public.query(alarms.page, AlarmFilter(name="warm")).items
+        public.run(op.close_alarm("box", "warm", alarm.version))
+        public.settle()
+        assert [it.name for it in public.alarms("closed")] == ["warm"]
+
+
 def recipes():
     page = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
     section = page.partition("## Who had it when")[2].partition("\n## ")[0]

@@ -38,7 +38,9 @@ def figures(
     for position, count, least, greatest, total in rows:
         if count:
             _, period = window = windows[position]
-            part = Bucket(*period, int(count), least, greatest, total, total / int(count))
+            part = Bucket(
+                period.from_us, period.to_us, int(count), least, greatest, total, total / int(count)
+            )
             result[window] = joined(result[window], part) if window in result else part
     return result
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind, Receipt
+from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.state import StateView
 from twinledger.node.services.rendering import twin_message
 from twinledger.node.services.updates import stored_updates
@@ -28,12 +28,14 @@ from twinledger.twins.private.contracts import series_read_by
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.definitions import ActionKind
+from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.records import VersionRecord, version_key
+from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.twins.state_keys import relationship_key
 from twinledger.twins.state_kinds import PROPERTY, SERIES, leaf_records
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import consortium_service_pb2 as pb
+from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.twin_service_pb2 import Twin, TwinUpdate
 
 SEARCH_SECONDS_MAX = 3.0
@@ -45,6 +47,7 @@ _VALUE_BYTES_MAX: Final = 1_024
 _NAMES_MAX: Final = 20
 """The alarms' names, and the parts that stay, which are listed for one twin."""
 _ALARM_KINDS: Final = (EventKind.EVENT_RAISED, EventKind.ALARM_CLOSED)
+_SAMPLE_KINDS: Final = (EventKind.SAMPLES_RECORDED, EventKind.SAMPLES_CORRECTED)
 
 
 def conditions(
@@ -60,10 +63,9 @@ def conditions(
         condition = pb.TwinCondition(twin_id=twin.twin_id)
         if not move.container and position < _TWINS_WITH_VALUES_MAX and viewer.shows(twin):
             condition.twin.CopyFrom(_values(state, viewer, twin))
-        now = time.thread_time()
-        alarms = history.open_alarms(twin, now + (deadline - now) / (len(moves) - position))
+        alarms, now = _Alarms.of(state, twin), time.thread_time()
+        history.search(alarms, twin, (deadline - now) / (len(moves) - position))
         _add_alarms(condition, alarms, viewer)
-        condition.has_mirror_alarms = alarms.has_unjudged or _has_mirror_rule(state, twin)
         if move.is_sale:
             holder = custody.custodian_of(state, twin)
             if move.keeps_custody or holder not in (twin.owner, move.receiver):
@@ -104,18 +106,15 @@ def _parts_left(
                 yield part
 
 
-def _has_mirror_rule(state: ChainReader, twin: TwinRecord) -> bool:
-    """Returns whether a rule raises alarms that the ledger cannot see, or can see only in part."""
-    for version in binding_rules(state, twin):
-        rule = VersionRecord.decode(state.get(version_key(version)) or b"").definition
-        if any(each.kind is ActionKind.RAISE for each in rule.actions) and (
-            (rule.second is not None and rule.second.in_total)
-            or any(
-                tallies.is_private_series(state, twin.twin_id, it) for it in series_read_by(rule)
-            )
-        ):
-            return True
-    return False
+def _raising_rules(state: ChainReader, twin: TwinRecord) -> list[Definition]:
+    versions = (state.get(version_key(each)) or b"" for each in binding_rules(state, twin))
+    rules = (VersionRecord.decode(raw).definition for raw in versions)
+    return [it for it in rules if any(each.kind is ActionKind.RAISE for each in it.actions)]
+
+
+def _is_beyond_ledger(rule: Definition) -> bool:
+    """Returns whether the ledger can miss a rule's alarm, in whatever order its samples come."""
+    return (rule.second is not None and rule.second.in_total) or len(series_read_by(rule)) > 1
 
 
 @dataclass(slots=True)
@@ -123,18 +122,45 @@ class _Alarms:
     """The open alarms in a twin's newest updates.
 
     Attributes:
-        has_unjudged: Whether the ledger could not judge a duration on late or corrected samples.
+        may_lack_some: Whether a mirror can have alarms that the ledger has missed.
+        timed: For each series over which a rule measures a duration, the earliest time in the
+            updates so far. The ledger misjudges a duration if samples come late.
     """
 
+    may_lack_some: bool
+    timed: dict[str, int]
     by_name: dict[str, pb.OpenAlarm] = field(default_factory=dict)
     closed_through: dict[str, int] = field(default_factory=dict)
     unchecked_before_us: int = 0
-    has_unjudged: bool = False
+
+    @staticmethod
+    def of(state: ChainReader, twin: TwinRecord) -> "_Alarms":
+        """Returns those of a twin before the search. A private alarm outlasts its rule."""
+        rules = _raising_rules(state, twin)
+        is_private = tallies.private_bytes(state, twin.twin_id) > 0
+        timed = (series_read_by(it) for it in rules if it.second and it.second.duration_us)
+        series = {name: CALENDAR_END_US for each in timed for name in each}
+        return _Alarms(is_private or any(map(_is_beyond_ledger, rules)), series)
+
+    @property
+    def kinds(self) -> tuple[EventKind, ...]:
+        """The events whose operations are still worth decoding."""
+        return _ALARM_KINDS + _SAMPLE_KINDS * (bool(self.timed) and not self.may_lack_some)
+
+    def add_samples(self, operation: Operation) -> None:
+        """Takes a recording or a correction that is older than all so far."""
+        self.may_lack_some |= operation.correct_samples.series in self.timed
+        for batch in reversed(operation.record.batches):
+            if batch.series in self.timed:
+                self.may_lack_some |= batch.times_us[-1] >= self.timed[batch.series]
+                self.timed[batch.series] = min(self.timed[batch.series], batch.times_us[0])
 
     def add(self, update: TwinUpdate) -> None:
-        """Takes an event or a closing that is older than all so far."""
+        """Takes an update that is older than all so far."""
         closing, event = update.operation.close_alarm, update.operation.raise_event
-        if closing.name:
+        if not (closing.name or event.name):
+            self.add_samples(update.operation)
+        elif closing.name:
             through = self.closed_through.get(closing.name, 0)
             self.closed_through[closing.name] = max(through, closing.through_version)
         elif update.version > self.closed_through.get(event.name, 0):
@@ -157,6 +183,7 @@ def _add_alarms(
     condition.has_hidden_alarms = len(condition.alarms) < len(every)
     condition.alarm_height = max((each.height for each in every), default=0)
     condition.unchecked_before_us = alarms.unchecked_before_us
+    condition.has_mirror_alarms = alarms.may_lack_some
 
 
 class _History:
@@ -164,22 +191,21 @@ class _History:
 
     def __init__(self, state: ChainReader) -> None:
         self._state = state
-        self._outcomes = lru_cache(64)(state.outcomes)
+        self._receipts, self._block = lru_cache(64)(state.receipts), lru_cache(4)(state.block)
 
-    def open_alarms(self, twin: TwinRecord, deadline: float) -> _Alarms:
-        """Searches a twin's updates until the thread's CPU time reaches a deadline."""
-        alarms, height, last = _Alarms(), self._state.applied_height or 0, twin.version
+    def search(self, alarms: _Alarms, twin: TwinRecord, seconds: float) -> None:
+        """Reads a twin's updates for so much CPU time, and its samples for half of that."""
+        height, last, began = self._state.applied_height or 0, twin.version, time.thread_time()
         with suppress_codes(Code.PRUNED):
             for location in self._newest_first(twin):
-                if location.version != last or (
-                    last < twin.version and time.thread_time() > deadline
-                ):
+                spent = time.thread_time() - began
+                if location.version != last or (last < twin.version and spent > seconds):
                     break
+                alarms.may_lack_some |= bool(alarms.timed) and spent > seconds / 2
                 self._add(alarms, twin, location)
                 height, last = location.height, last - 1
         if last:
             alarms.unchecked_before_us = self._state.header(height).time_us
-        return alarms
 
     def _newest_first(self, twin: TwinRecord) -> Iterator[UpdateLocation]:
         for last in range(twin.version, 0, -_UPDATES_AT_ONCE):
@@ -190,14 +216,11 @@ class _History:
                 return
 
     def _add(self, alarms: _Alarms, twin: TwinRecord, location: UpdateLocation) -> None:
-        receipts, refusals = self._outcomes(location.height)
-        index = location.transaction_index
-        alarms.has_unjudged |= any(
-            each.index == index and each.detail.endswith(UNKNOWN_DURATION) for each in refusals
-        )
-        if not any(kind.encode() in receipts[index] for kind in _ALARM_KINDS):  # decoding is slow
+        index, kinds = location.transaction_index, alarms.kinds
+        receipt = self._receipts(location.height)[index]
+        if not any(kind.encode() in receipt for kind in kinds):  # decoding is slow
             return
-        if Receipt.decode(receipts[index]).events[location.operation_index].kind in _ALARM_KINDS:
-            for update in stored_updates(self._state.block(location.height), {index}):
+        if Receipt.decode(receipt).events[location.operation_index].kind in kinds:
+            for update in stored_updates(self._block(location.height), {index}):
                 if (update.twin_id, update.version) == (twin.twin_id, location.version):
                     alarms.add(update)

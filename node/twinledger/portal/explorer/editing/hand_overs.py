@@ -35,9 +35,9 @@ _PARTS: Final = {"with": "go with it", "without": "stay behind"}
 def _choices(view: View, twin_id: str, giver: str) -> tuple[str, dict[str, str], int]:
     """Returns a twin's owner, the members that can take it, and the number of its parts."""
     twin = twins.get(view.briefly(), twin_id)
-    members = {it.name: it.name for it in consortium.current(view).members if it.name != giver}
-    parts = sum(each.name == CONTAINS and not each.target_retired for each in twin.outgoing)
-    return twin.owner, members, parts
+    others = [str(it.name) for it in consortium.current(view).members if it.name != giver]
+    parts = sum(each.name == CONTAINS for each in twin.outgoing)
+    return twin.owner, {each: each for each in others}, parts
 
 
 def _time_field(visit: Visit, label: str, default: str) -> Entry:

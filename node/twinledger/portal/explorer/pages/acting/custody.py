@@ -189,8 +189,8 @@ def _buttons(visit: Visit, twin_id: str, standing: _Standing) -> None:
             elements.button("Hand over", action, "button primary")
     elif member == standing.owner != present.member:
         with elements.line(classes="beside"):
-            action = partial(hand_overs.open_report, visit, twin_id, present.member)
-            elements.button("Report lost or no answer", action)
+            reporting = partial(hand_overs.open_report, visit, twin_id, present.member)
+            elements.button("Report lost or no answer", reporting)
             if present.report:
                 action = partial(hand_overs.open_form, visit, twin_id, present.member)
                 elements.button("Take it over", action)

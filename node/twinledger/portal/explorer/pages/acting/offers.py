@@ -125,8 +125,8 @@ def add_alarms(condition: Condition) -> None:
             if hidden:
                 text = f"Some open alarms of {twins_text(hidden)} are hidden from you."
                 elements.line(f"{text} Ask the owner about them.", "name")
-    for each in inspection.warnings:
-        elements.line(each, "note attention")
+    for warning in inspection.warnings:
+        elements.line(warning, "note attention")
 
 
 def _alarm(twin: OfferedTwin, alarm: OfferedAlarm, *, names_twin: bool) -> None:
