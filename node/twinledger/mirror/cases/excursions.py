@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Row, func, select
+from sqlalchemy import Row, Select, func, select
 
 from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError
@@ -45,6 +45,8 @@ from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 _RECORDINGS_MAX: Final = 6
 """Each costs a state, so of more only those at the excursion's ends get their authors."""
 _SALES_MAX: Final = 40
+_UPDATES_MAX: Final = 30
+"""Of so many updates a file has the receipts, to prove that none is a further sale."""
 _RECEIPT_BYTES_MAX: Final = 20_000
 
 
@@ -157,7 +159,8 @@ class _Building:
         self._readings = self._samples()
         if key in readable.private_series_keys(self._view, self._id):
             self._add_private(ask)
-        if any(self._touches_an_end()):  # the record says whether there are readings beyond it
+        # The series' record says whether there are readings before the period.
+        if any(it.cuts(*self._period)[0] for it in self._layers):
             self._last.leaves.append(key)
         self._add_recordings()
 
@@ -205,12 +208,6 @@ class _Building:
         bindings, start_us = proof.series.record.bindings if proof.series else (), self._start_us
         own = [it.begun for it in bindings if it.from_us <= start_us <= it.to_us]
         self._first_heights += sorted(own)[:1]
-
-    def _touches_an_end(self) -> Iterator[bool]:
-        from_us, to_us = self._period
-        for episodes, times_us in self._layers:
-            first_us = next((us for us in times_us if us >= from_us), to_us)
-            yield any(it.start_us <= first_us or it.to_us >= to_us for it in episodes)
 
     def _add_recordings(self) -> None:
         """Proves who recorded some readings, and when, without the readings that came along."""
@@ -260,12 +257,25 @@ class _Building:
             update.c.height < end_height,
         )
         sales = self._view.rows(query.order_by(update.c.version).limit(_SALES_MAX + 1))
+        before = update.c.height <= end_height  # the first entry's own receipt ends the run
         for count, (version, *times_us) in enumerate(sales):
             if count == _SALES_MAX:
                 raise _too_large(f"over {_SALES_MAX} sales")
             self._add_sale(version)
             if min(times_us) >= until_us:
-                return
+                before = update.c.version < version
+                break
+        episodes = (it for layer in self._layers for it in layer.episodes)
+        if any(it.start_us < until_us for it in episodes):
+            query = select(update.c.version).where(update.c.height > opening, before)
+            self._add_receipts(query.order_by(update.c.version))
+
+    def _add_receipts(self, versions: Select[Any]) -> None:
+        """Adds those of some updates, unless they are too many."""
+        rows = self._view.rows(versions.limit(_UPDATES_MAX + 1))
+        for row in rows if len(rows) <= _UPDATES_MAX else ():
+            if (update := self._update(row.version)) and (piece := self._receipt(update)):
+                self._draft.add(piece, _RECEIPT_BYTES_MAX)
 
     def _add_sale(self, version: int) -> None:
         if (row := self._update(version)) is None:
@@ -286,7 +296,12 @@ class _Building:
         self._last.values.extend([version_key(self._found.rule), rule_key(rule)])
         by_date = min(height_at(self._view, self._start_us) + 1, newest)
         owners = readable.changes_of(self._view, self._id, readable.OWNER).c
-        for height in {*self._first_heights, by_date}:
+        heights = {*self._first_heights, by_date}
+        if self._view.scalar(select(func.count(owners.version))) > 1:
+            # A rule that follows a sale has no date of its own, so only a state dates it.
+            times_us = (self._start_us, *self._times_us()[:1])
+            heights |= {min(height_at(self._view, it), newest) for it in times_us}
+        for height in heights:
             query = select(owners.text).where(owners.written <= height)
             if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
                 keys = [rule_key(rule), acceptance_key(rule, owner), followed_key(self._id)]

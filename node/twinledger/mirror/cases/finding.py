@@ -38,6 +38,8 @@ _REACH_US: Final = 31 * DAY_US
 """Without a period, the file has the alarms of so long before the newest."""
 _MARGIN_US: Final = 30 * MINUTE_US
 """The time on each side that shows the readings before and after an excursion."""
+_WIDER_HOURS: Final = (1, 2, 3, 4, 6, 12, 24)
+"""By how much an end of a period may move, so that it cuts no episode."""
 _ALARMS_MAX: Final = 100
 
 
@@ -46,6 +48,14 @@ class Scanned(NamedTuple):
 
     episodes: list[Episode]
     times_us: list[int]
+
+    def cuts(self, from_us: int, to_us: int) -> tuple[bool, bool]:
+        """Returns whether an episode has a period's first reading, and whether one outlasts it."""
+        first_us = next((us for us in self.times_us if us >= from_us), to_us)
+        return (
+            any(it.start_us <= first_us < it.to_us for it in self.episodes),
+            any(it.to_us >= to_us for it in self.episodes),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,11 +124,14 @@ def find(view: View, request: CaseRequest) -> Finding:
         from_us, to_us = (found[0] if from_us is None else from_us), (to_us or found[1])
     period = max(from_us - from_us % HOUR_US, 0), to_us + -to_us % HOUR_US
     check_range(*period)
+    layers = _layers(view, inputs, period)
+    for end, given_us in enumerate((request.from_us, request.to_us)):
+        if given_us is None and any(it.cuts(*period)[end] for it in layers):
+            period, layers = _widened(view, inputs, period, end) or (period, layers)
     if period != (request.from_us, request.to_us):
         scope.choices.append(
             f"The period has whole hours: from {moment(period[0])} to {moment(period[1])}."
         )
-    layers = [scan(view, inputs, *period, as_recorded=it) for it in (False, True)]
     return Finding(rule, inputs, *period, layers, scope.choices, scope.left_out)
 
 
@@ -131,6 +144,25 @@ def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: b
     held = [it for it in episodes_of(inputs.condition, pieces) if it.state == State.HELD]
     sampled = (it for it in loaded if is_series(it[1]) and it[3] and it[2] is not None)
     return Scanned(held, [it[0] for it in sampled])
+
+
+def _layers(view: View, inputs: Inputs, period: tuple[int, int]) -> list[Scanned]:
+    return [scan(view, inputs, *period, as_recorded=it) for it in (False, True)]
+
+
+def _widened(
+    view: View, inputs: Inputs, period: tuple[int, int], end: int
+) -> tuple[tuple[int, int], list[Scanned]] | None:
+    """Moves one end until it cuts no episode. A verifier counts a cut one, however short."""
+    from_us, to_us = period
+    for by_us in (it * HOUR_US for it in _WIDER_HOURS):
+        wider = (from_us, to_us + by_us) if end else (max(from_us - by_us, 0), to_us)
+        layers = _layers(view, inputs, wider)
+        if wider[1] >= END_US or any(len(it.times_us) >= READINGS_MAX for it in layers):
+            break
+        if not any(it.cuts(*wider)[end] for it in layers):
+            return wider, layers
+    return None
 
 
 class _Alarm(NamedTuple):
@@ -183,7 +215,7 @@ def _around_excursions(
     condition, ends_us = inputs.condition, list[int]()
     for as_recorded in (False, True):
         episodes, times_us = scan(scope.view, inputs, from_us, to_us, as_recorded=as_recorded)
-        if own := [it for it in episodes if it.lasted or condition.in_total]:
+        if own := [it for it in episodes if it.lasted or it.end_us is None or condition.in_total]:
             start_us = own[0].start_us
             earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
             ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]

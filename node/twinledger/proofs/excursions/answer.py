@@ -1,6 +1,7 @@
 """The answer of the evidence for an alarm: when, how long and with whom, in at most 53 words.
 
-It has three lengths, and the longest that fits is taken. Each has every warning.
+It has four lengths, and the longest that fits is taken. Each has every warning. If none
+fits, the answer counts the warnings, and they follow it.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from twinledger.proofs.clauses import SERIES
 from twinledger.proofs.excursions.episodes import GAP_US, Share, leg_at
 from twinledger.proofs.excursions.legs import OWNER, Leg
 from twinledger.proofs.excursions.result import Excursion, Figures
-from twinledger.proofs.wording.clauses import minutes
+from twinledger.proofs.wording.clauses import minutes, path_text
 from twinledger.proofs.wording.phrases import day, moment, name, plural, some, value
 from twinledger.twins.custody import CustodyKind
+from twinledger.twins.rules.records import split_version_name
 
 WORDS_MAX: Final = 53
 """The page adds the verdict and its buttons."""
@@ -27,10 +29,23 @@ _SHARES_MAX: Final = 4
 _LIMITS_MAX: Final = 2
 
 
-def answer(it: Excursion) -> str:
-    """Returns the sentences of the first screen."""
-    texts = [" ".join(_sentences(it, length)) for length in (_FULL, _SUMMED, _TERSE)]
-    return next((each for each in texts if len(each.split(" ")) <= WORDS_MAX), texts[-1])
+def answer(it: Excursion) -> list[str]:
+    """Returns the text of the first screen, and then the warnings that did not fit into it."""
+    for length, is_terse in ((_FULL, False), (_SUMMED, False), (_SUMMED, True), (_TERSE, True)):
+        text = " ".join([*_sentences(it, length), *_warnings(it, is_terse), _as_of(it)])
+        if len(text.split(" ")) <= WORDS_MAX:
+            return [text]
+    warnings = [*_warnings(it, is_terse=False)]
+    counted = f"See {plural(len(warnings), 'WARNING', 'WARNINGS')} below."
+    text = " ".join([*_sentences(it, _TERSE), counted, _as_of(it)])
+    return [text, *(f"WARNING: {each}" for each in warnings)]
+
+
+def _as_of(it: Excursion) -> str:
+    """Returns the date of the state: a hand-over or a correction may have been recorded since."""
+    time_us, excursions = it.records.last.header.time_us, it.leading.excursions
+    is_same_day = excursions and excursions[0].start_us // DAY_US == time_us // DAY_US
+    return f"As of {_clock(time_us)} that day." if is_same_day else f"As of {day(time_us)}."
 
 
 def _state_phrase(it: Excursion) -> str:
@@ -53,16 +68,23 @@ def _sentences(it: Excursion, length: int) -> Iterator[str]:
     if it.judge is None:
         yield "The SENDER'S WORD, not computed:"
     if not figures.excursions:
-        claim = it.claim
-        period = f"from {_dated(claim.from_us)} to {_dated(claim.to_us)} UTC"
-        count = plural(len(it.readings.current), "reading")
-        yield f"{_subject(it)} had no excursion {period}, in {count}."
+        yield _no_excursion(it)
     else:
         yield _extent(it, figures, length)
         yield from _custodians(figures, length)
     if it.recorded:
         yield _correction(it, length)
-    yield from _warnings(it, figures, length)
+
+
+def _no_excursion(it: Excursion) -> str:
+    """The value that holds at the period's beginning is not in the file, so it claims less."""
+    claim, times_us = it.claim, it.times_us
+    from_us = times_us[0] if times_us else claim.from_us
+    period = f"from {_dated(from_us)} to {_dated(claim.to_us)} UTC"
+    if it.judge and not times_us:
+        return f"The file has NO reading of {_subject(it)} {period}."
+    count = plural(len(it.readings.current), "reading")
+    return f"{_subject(it)} had no excursion {period}, in {count}."
 
 
 def _subject(it: Excursion) -> str:
@@ -102,10 +124,6 @@ def _custodians(figures: Figures, length: int) -> Iterator[str]:
     else:
         yield f"{'First shown' if is_cut else begins} with {name(first.leg.custodian)}."
         yield f"{_totals(figures, 2 if length == _TERSE else 3)}."
-    unsigned = [each.leg for each in shares if each.leg.kind == CustodyKind.TAKE_OVER]
-    if unsigned and length != _TERSE:
-        givers = [*dict.fromkeys(name(each.giver) for each in unsigned)]
-        yield f"{some(givers, 1)} did NOT sign the take-over."
 
 
 def _holder(leg: Leg) -> str:
@@ -121,7 +139,11 @@ def _share(share: Share, first_us: int) -> str:
 
 
 def _totals(figures: Figures, most: int) -> str:
-    return some([f"{name(who)} {minutes(us)}" for who, us in figures.by_custodian.items()], most)
+    """If not all can be named, the largest are."""
+    totals = [*figures.by_custodian.items()]
+    if len(totals) > most:
+        totals.sort(key=lambda each: -each[1])
+    return some([f"{name(who)} {minutes(us)}" for who, us in totals], most)
 
 
 def _correction(it: Excursion, length: int) -> str:
@@ -133,18 +155,37 @@ def _correction(it: Excursion, length: int) -> str:
         return f"That is only since {who} CORRECTED {count}." if length != _TERSE else "CORRECTED."
     if length == _TERSE:
         return f"CORRECTED to {minutes(current.held_us)}."
-    left = f"{_totals(current, 2)}{_peak(current)}" if current.excursions else "no excursion"
+    peak = _peak(current) if length == _FULL else ""
+    left = f"{_totals(current, 2)}{peak}" if current.excursions else "no excursion"
     return f"{who} CORRECTED {count}, leaving {left}."
 
 
-def _warnings(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
+def _warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Yields only what could change who is named, or for how long."""
-    is_terse, excursions = length == _TERSE, figures.excursions
+    yield from _custody_warnings(it, is_terse)
+    yield from _reading_warnings(it, is_terse)
+    yield from _clause_warnings(it, is_terse)
+
+
+def _custody_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
+    legs = [each.leg for each in (*it.leading.shares, *it.current.shares)]
+    givers = [each.giver for each in legs if each.kind == CustodyKind.TAKE_OVER]
+    if givers := givers + [each.custodian for each in legs if each.is_taken]:
+        who = some([*map(name, dict.fromkeys(givers))], 1)
+        yield "A take-over is UNSIGNED." if is_terse else f"{who} did NOT sign the take-over."
+    if not all(each.is_proven for each in legs):
+        yield "Owner UNCONFIRMED." if is_terse else "Who owned it is the SENDER'S WORD."
+
+
+def _reading_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
+    figures, times_us = it.leading, it.times_us
+    excursions = figures.excursions
     every = [*excursions, *it.current.excursions]
-    ends = ["begun EARLIER"] * any(each.is_cut_before for each in every)
-    ends += ["lasted LONGER"] * any(each.is_cut_after for each in every)
-    if ends:
-        yield f"It may have {' and '.join(ends)}{'' if is_terse else ' than this file shows'}."
+    if any(each.is_cut_before for each in every):
+        yield f"It may have begun EARLIER{'' if is_terse else ' than this file shows'}."
+    if any(each.is_open for each in every):
+        still = f"It was still {_state_phrase(it)} at the last reading: "
+        yield f"{still if it.judge and not is_terse else ''}NO END is shown."
     if excursions and (previous_us := excursions[0].previous_us) is not None:
         start_us, before = excursions[0].start_us, it.legs[leg_at(it.legs, previous_us)]
         if start_us - previous_us > GAP_US and before.custodian != figures.shares[0].leg.custodian:
@@ -152,18 +193,39 @@ def _warnings(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
             yield f"The last good reading was{when} with {name(before.custodian)}."
     if gap_us := sum(each.gap_us for each in figures.shares) if excursions else _unread_us(it):
         yield f"No readings for {minutes(gap_us)}{'' if is_terse else ' of it'}."
-    if is_terse and any(each.leg.kind == CustodyKind.TAKE_OVER for each in figures.shares):
-        yield "A take-over is UNSIGNED."
+    if not excursions and times_us and times_us[0] > it.claim.from_us:
+        yield f"NOT shown: the {minutes(times_us[0] - it.claim.from_us)} before the first reading."
     if it.readings.gaps:
         yield "Readings are MISSING." if is_terse else "Private readings are MISSING or disputed."
-    if not it.terms.was_in_force:
+
+
+def _clause_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
+    """A first version that came after the readings is ordinary for imported history."""
+    bound, times_us = it.terms.bound, it.times_us
+    if bound is None:
         yield "Clause UNCONFIRMED." if is_terse else "The clause is NOT shown to have applied then."
+    if not times_us:
+        return
+
+    def late(what: str, time_us: int, *, is_calm: bool = False) -> str:
+        which = "the readings" if time_us > times_us[-1] else "the first reading"
+        return f"{what} was set {'after' if is_calm else 'AFTER'} {which}."
+
+    said_height = 0
+    if bound and bound.block_time_us > times_us[0]:
+        is_first, said_height = split_version_name(it.claim.rule)[1] == 1, bound.height
+        what = "The clause" if is_first else "The clause's version"
+        terse = f"Clause set {'later' if is_first else 'LATER'}."
+        yield terse if is_terse else late(what, bound.block_time_us, is_calm=is_first)
+    for path, origin in it.terms.written.items():
+        if origin.block_time_us > times_us[0] and origin.height > said_height:
+            what = path_text(path)
+            yield f"{what} set LATER." if is_terse else late(what, origin.block_time_us)
 
 
 def _unread_us(it: Excursion) -> int:
     """Returns the length of the period's gaps, in which an excursion would have gone unseen."""
-    times_us = sorted(us for us, content in it.readings.current if content is not None)
-    ends_us = pairwise([it.claim.from_us, *times_us, it.claim.to_us])
+    ends_us = pairwise([*it.times_us, it.claim.to_us])
     return sum(end - start for start, end in ends_us if end - start > GAP_US)
 
 

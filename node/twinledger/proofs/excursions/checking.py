@@ -25,7 +25,7 @@ from twinledger.proofs.excursions.episodes import Episode, scan
 from twinledger.proofs.excursions.legs import check_legs
 from twinledger.proofs.excursions.readings import Readings, check_readings
 from twinledger.proofs.excursions.records import Records, State
-from twinledger.proofs.excursions.result import Excursion, Figures, Terms
+from twinledger.proofs.excursions.result import Excursion, Figures, Since, Terms
 from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import GapKind
 from twinledger.twins.records import Origin
@@ -74,7 +74,8 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     require(is_read, "its rule does not read its series")
     readings = check_readings(claim, records, head)
     legs, entries = check_legs(claim, records)
-    properties = dict(_properties(clause, records, readings))
+    proven = [*_properties(clause, records, readings)]
+    properties = {path: value for path, value, _ in proven}
     judge = _judge(claim, clause, records, properties)
     current, recorded = (
         Figures.of(_episodes(claim, records, readings, judge, it), clause, judge, legs)
@@ -86,12 +87,15 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     with errors_as(Code.PROOF_STATE):
         bound = [*_bindings(claim, version, records, heads)]
     height = readings.height_before(start_us, start_us + 1)
-    was_in_force = any(
-        state.header.height == height or _spans(origin, state, records, start_us, start_us)
+    in_force = (
+        origin
         for state, origin in bound
+        if state.header.height == height or _spans(origin, state, records, start_us, start_us)
     )
+    since = min(in_force, key=lambda it: it.height, default=None)
     require(not any(it.values for it in records.states), "it has a record that it does not need")
-    terms = Terms(version.origin, heads[records.last.header.height], was_in_force, properties)
+    written = {path: origin for path, _, origin in proven}
+    terms = Terms(version.origin, heads[records.last.header.height], since, properties, written)
     is_changed = _outline(current) != _outline(recorded)
     parts = (claim, records, clause, terms, judge, readings, legs, entries)
     return Excursion(*parts, current, recorded if is_changed else None)
@@ -120,8 +124,12 @@ def _head(state: State, version: str, records: Records) -> RuleHead:
 
 def _bindings(
     claim: ExcursionClaim, version: VersionRecord, records: Records, heads: dict[int, RuleHead]
-) -> Iterator[tuple[State, Origin]]:
-    """Yields each state in which the version binds the twin, with the earliest that it could."""
+) -> Iterator[tuple[State, Since]]:
+    """Yields each state in which the version binds the twin, and since when that is shown.
+
+    The record of the rules that follow a twin has no origin, so the first state with it counts.
+    """
+    following: Since | None = None
     (rule, number), scope = split_version_name(claim.rule), version.definition.scope
     for state in records.states:
         twin, head = state.twin, heads[state.header.height]
@@ -133,18 +141,23 @@ def _bindings(
         if not head.withdrawn < number <= head.latest:
             continue
         if followed and claim.rule in Followed.decode(followed).rules:
-            yield state, version.origin
-        elif accepted and is_in_scope and (it := Acceptance.decode(accepted)).version == number:
-            yield state, it.origin
+            following = following or Since(state.header.height, state.header.time_us)
+            yield state, following
+        if accepted and is_in_scope and (it := Acceptance.decode(accepted)).version == number:
+            yield state, Since(it.origin.height, it.origin.block_time_us)
 
 
-def _spans(origin: Origin, state: State, records: Records, first_us: int, last_us: int) -> bool:
+def _spans(
+    origin: Origin | Since, state: State, records: Records, first_us: int, last_us: int
+) -> bool:
     """Returns whether a record of a state was on the ledger from one time until another."""
     lasts = state is records.last or state.header.time_us >= last_us
     return origin.block_time_us <= first_us and lasts
 
 
-def _properties(clause: Clause, records: Records, readings: Readings) -> Iterator[tuple[str, Any]]:
+def _properties(
+    clause: Clause, records: Records, readings: Readings
+) -> Iterator[tuple[str, Any, Origin]]:
     """Yields those that were set before the readings were taken or recorded, and then stayed."""
     times_us = [us for us, _ in readings.current] or [records.last.header.time_us]
     first_us, last_us = min(times_us), max(times_us)
@@ -157,7 +170,7 @@ def _properties(clause: Clause, records: Records, readings: Readings) -> Iterato
             since_us = origin.block_time_us if is_prior else first_us
             value = entry_at(state.leaves[key].get("value"), key, path)
             if _spans(origin, state, records, since_us, last_us) and is_scalar(value):
-                yield path, value
+                yield path, value, origin
                 break
 
 
@@ -189,13 +202,12 @@ def _episodes(
     holes_us = sorted(it.from_us for it in readings.gaps if it.kind not in _WORDS_ONLY)
     samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
     episodes = scan(judge, samples, holes_us)
-    # The series' record says whether it has any reading before or after the period.
+    # The series' record says whether it has any reading before the period.
     span = None if readings.private else records.last.leaves.get(SERIES + claim.series)
     for it in episodes:
         it.is_cut_before = it.previous_us is None and not (
             span and span["earliest_us"] >= claim.from_us
         )
-        it.is_cut_after = it.is_open and not (span and span["latest_us"] < claim.to_us)
     return episodes
 
 
@@ -208,7 +220,6 @@ def _stated(claim: ExcursionClaim, *, as_recorded: bool) -> list[Episode]:
         Episode(
             *(it.start_us, it.until_us, None, it.is_open, it.peak),
             is_cut_before=it.start_us == claim.from_us,
-            is_cut_after=it.is_open,
         )
         for it in own
     ]

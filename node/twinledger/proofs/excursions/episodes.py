@@ -33,7 +33,6 @@ class Episode:
         peak: Its worst value, if it has numbers.
         gaps: The times without readings within it.
         is_cut_before: Whether it may have begun before what the file shows.
-        is_cut_after: Whether it may have gone on after that.
     """
 
     start_us: int
@@ -43,7 +42,6 @@ class Episode:
     peak: float | None = None
     gaps: list[tuple[int, int]] = field(default_factory=list)
     is_cut_before: bool = False
-    is_cut_after: bool = False
 
     @property
     def held_us(self) -> int:

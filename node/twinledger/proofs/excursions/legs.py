@@ -11,9 +11,17 @@ from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import ExcursionClaim
 from twinledger.proofs.excursions.records import Records, State
 from twinledger.proofs.series.excerpts import require
-from twinledger.twins.custody import CustodyEntry, CustodyRecord, custody_key, entry_key
+from twinledger.twins.custody import (
+    CustodyEntry,
+    CustodyKind,
+    CustodyRecord,
+    custody_key,
+    entry_key,
+)
 
 OWNER: Final = "owner"
+_SALE_AND_BACK: Final = 2
+"""The updates that it takes. A single sale would show in the next state."""
 
 
 class Leg(NamedTuple):
@@ -24,12 +32,16 @@ class Leg(NamedTuple):
         from_us: The beginning. That of the first leg is the period's.
         kind: `OWNER` for an owner before any entry of custody, or else the kind of its entry.
         giver: The custodian before it; empty for the first owner.
+        is_taken: Whether it ends with a take-over, which its custodian did not sign.
+        is_proven: False for an owner if the file could hide a sale and a sale back.
     """
 
     custodian: str
     from_us: int
     kind: str
     giver: str = ""
+    is_taken: bool = False
+    is_proven: bool = True
 
 
 def check_legs(claim: ExcursionClaim, records: Records) -> tuple[list[Leg], list[CustodyEntry]]:
@@ -38,9 +50,13 @@ def check_legs(claim: ExcursionClaim, records: Records) -> tuple[list[Leg], list
         entries = _entries(claim, records.last)
     legs = []
     if not entries or entries[0].since_us > claim.from_us:
-        legs = _owners(claim, records, entries[0] if entries else None)
+        owners, until_version = _owners(claim, records, entries[0] if entries else None)
+        is_proven = _unshown(records, until_version) < _SALE_AND_BACK
+        legs = [it._replace(is_proven=is_proven) for it in owners]
     for it in entries:
-        if it.receiver != it.giver or not legs:
+        if not legs or it.receiver != legs[-1].custodian:
+            if legs and it.kind is CustodyKind.TAKE_OVER:
+                legs[-1] = legs[-1]._replace(is_taken=True)
             legs.append(Leg(it.receiver, it.since_us, it.kind.value, it.giver))
     first = [it for it in legs if it.from_us <= claim.from_us][-1]
     later = [it for it in legs if claim.from_us < it.from_us < claim.to_us]
@@ -63,8 +79,16 @@ def _entries(claim: ExcursionClaim, state: State) -> list[CustodyEntry]:
     return [entry for _, entry in run]
 
 
-def _owners(claim: ExcursionClaim, records: Records, entry: CustodyEntry | None) -> list[Leg]:
-    """Returns the legs before the first entry.
+def _unshown(records: Records, until_version: int) -> int:
+    """Returns how many updates after the first state, and before a version, have no receipt."""
+    versions = range(records.states[0].twin.version + 1, until_version)
+    return len(versions) - sum(it in versions for it in {it.event.version for it in records.events})
+
+
+def _owners(
+    claim: ExcursionClaim, records: Records, entry: CustodyEntry | None
+) -> tuple[list[Leg], int]:
+    """Returns the legs before the first entry, and a version from which no sale changes them.
 
     Each sale comes with the state before it, so that no change of the owner goes unexplained.
     """
@@ -80,17 +104,19 @@ def _owners(claim: ExcursionClaim, records: Records, entry: CustodyEntry | None)
     legs = [Leg(first.twin.owner, claim.from_us, OWNER)]
     for state in later:
         while sales and sales[0].header.height <= state.header.height:
-            header, _, _, applied = sales.pop(0)
+            header, _, event, applied = sales.pop(0)
             if applied is None or records.at(header.height - 1) is None:
                 raise LedgerError(Code.PROOF_STATE, "it lacks a part of a sale")
             sale, time_us = applied.operation.transfer_twin, header.time_us
             if sale.HasField("observed_at_us"):
                 time_us = min(sale.observed_at_us, time_us)
             if time_us >= until_us:
-                return legs
+                return legs, event.version
             seller = legs[-1]
             legs.append(Leg(sale.new_owner, max(time_us, seller.from_us), OWNER, seller.custodian))
         if state.header.height < end:
             require(state.twin.owner == legs[-1].custodian, "it lacks a sale")
     require(entry is None or entry.giver == legs[-1].custodian, "it lacks a sale")
-    return legs
+    versions = [it.twin.version + 1 for it in records.states if it.header.height >= end - 1]
+    versions += [it.event.version for it in records.events if it.header.height >= end]
+    return legs, min(versions)

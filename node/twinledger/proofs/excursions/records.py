@@ -58,7 +58,7 @@ class Records:
     Attributes:
         states: Heights ascending.
         events: Those of the twin, in the ledger's order.
-        operations: The number of disclosed operations.
+        operations: The disclosed ones.
         others: The other subjects that the receipts name, ascending.
     """
 
@@ -74,7 +74,7 @@ class Records:
             check_ascending([*(each.height for each in headers), self.last.header.height + 1])
             every = [*_events(claim, headers)]
         self.events = [it for it in every if it.event.subject == claim.id and it.event.version]
-        self.operations = sum(it.applied is not None for it in every)
+        self.operations = [it.applied for it in every if it.applied]
         subjects = {word for it in every for word in it.event.subject.split()}
         self.others = sorted(subjects - {claim.id, claim.rule})
 

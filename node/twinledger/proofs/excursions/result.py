@@ -17,20 +17,29 @@ from twinledger.twins.records import Origin
 from twinledger.twins.rules.records import RuleHead
 
 
+class Since(NamedTuple):
+    """The block from which a record is shown to have been on the ledger."""
+
+    height: int
+    block_time_us: int
+
+
 class Terms(NamedTuple):
     """The clause's place on the ledger.
 
     Attributes:
         added: The transaction that added its version.
         head: Its rule's record in the last state.
-        was_in_force: Whether the file proves that it bound the twin at the first excursion.
+        bound: Since when it bound the twin; None unless it is proven to at the first excursion.
         properties: The proven values that it reads, by path.
+        written: The transactions that set them.
     """
 
     added: Origin
     head: RuleHead
-    was_in_force: bool
+    bound: Since | None
     properties: dict[str, Any]
+    written: dict[str, Origin]
 
 
 class Figures(NamedTuple):
@@ -55,7 +64,7 @@ class Figures(NamedTuple):
         """Sorts out the episodes that count. Under `in total` all do."""
         excursions, shorter = list[Episode](), list[Episode]()
         for it in episodes:
-            counts = it.held_us >= clause.duration_us or it.is_cut_before or it.is_cut_after
+            counts = it.held_us >= clause.duration_us or it.is_cut_before or it.is_open
             (excursions if counts or clause.in_total else shorter).append(it)
         shares = [share for it in excursions for share in shares_of(it, legs)]
         return cls(excursions, shorter, shares, worst(judge, [it.peak for it in excursions]))
@@ -93,7 +102,7 @@ def _episode_json(it: Episode) -> dict[str, Any]:
         "peak": it.peak,
         "gap_us": sum(end - start for start, end in it.gaps),
         "may_begin_earlier": it.is_cut_before,
-        "may_end_later": it.is_cut_after,
+        "may_end_later": it.is_open,
     }
 
 
@@ -124,6 +133,11 @@ class Excursion:
         """The figures with which the answer begins: a correction never hides an excursion."""
         return self.recorded if self.recorded and self.recorded.excursions else self.current
 
+    @property
+    def times_us(self) -> list[int]:
+        """The times of the readings that have a value, ascending."""
+        return sorted(us for us, content in self.readings.current if content is not None)
+
     def to_json(self) -> dict[str, Any]:
         """Returns the facts for programs."""
         claim, readings = self.claim, self.readings
@@ -132,7 +146,10 @@ class Excursion:
             **{it: getattr(claim, it) for it in ("alarm", "rule", "series", "from_us", "to_us")},
             "complete": self.judge is not None and not readings.gaps,
             "computed": self.judge is not None,
-            "rule_in_force": self.terms.was_in_force,
+            "rule_in_force": self.terms.bound is not None,
+            "bound_since_us": self.terms.bound.block_time_us if self.terms.bound else None,
+            "properties_set_us": {at: it.block_time_us for at, it in self.terms.written.items()},
+            "first_reading_us": min(self.times_us, default=None),
             "figures": self.current.to_json(),
             "before_corrections": self.recorded.to_json() if self.recorded else None,
             "legs": [it._asdict() for it in self.legs],

@@ -13,6 +13,7 @@ from twinledger.proofs.excursions.legs import OWNER
 from twinledger.proofs.excursions.result import Excursion
 from twinledger.proofs.wording.clauses import clause_phrase, minutes, path_text
 from twinledger.proofs.wording.custody import custody_sentence, recording_sentence
+from twinledger.proofs.wording.disclosure import operation_sentences
 from twinledger.proofs.wording.phrases import (
     first_of,
     listing,
@@ -33,7 +34,7 @@ _NAMED_MAX: Final = 20
 
 def summary(it: Excursion) -> Iterator[str]:
     """Yields the answer, and then what it rests on."""
-    yield answer(it)
+    yield from answer(it)
     yield from _clause(it)
     yield from _readings(it)
     yield from first_of(_excursions(it), "excursion")
@@ -62,6 +63,8 @@ def limits(it: Excursion, later_blocks: int) -> Iterator[str]:
     if it.judge is None:
         yield "The start, end, peak and minutes: this verifier cannot evaluate the clause."
     yield "Anything about other times or other rules: the sender chose the period and the clause."
+    if it.times_us and it.times_us[0] > it.claim.from_us:
+        yield f"Which value held before the period's first reading, of {moment(it.times_us[0])}."
     header = it.records.last.header
     later = f" The ledger already had {plural(later_blocks, 'later block')}." * bool(later_blocks)
     yield (
@@ -69,7 +72,7 @@ def limits(it: Excursion, later_blocks: int) -> Iterator[str]:
         f" {moment(header.time_us)} (block {header.height}).{later}"
     )
     yield "That the readings' times and unit are right, or who is at fault."
-    if it.legs[0].kind == OWNER:
+    if not it.legs[0].is_proven:
         yield "That the owner did not sell it and buy it back, before any hand-over was recorded."
 
 
@@ -102,8 +105,11 @@ def disclosure(it: Excursion) -> Iterator[str]:
             f"{count}, with signers, notes and reservations: those of the period and the nearest on"
             " each side. Also who has the twin now."
         )
-    if records.operations:
-        yield f"{plural(records.operations, 'operation')} in full, for the twin's sales."
+    if count_shown := len({each.event.version for each in records.events}):
+        yield f"The kind and time of {plural(count_shown, 'update')} of the twin."
+    shown = {key for each in records.states for key in each.leaves}
+    known = {claim.id, *(each.twin.model for each in records.states)}
+    yield from operation_sentences(records.operations, {claim.id: shown}, known)
     if records.others:
         others = some([*map(name, records.others)], _NAMED_MAX)
         yield f"That the same transactions concerned other twins, rules or keys: {others}."
@@ -116,11 +122,14 @@ def _period(it: Excursion) -> str:
 
 def _clause(it: Excursion) -> Iterator[str]:
     terms, number = it.terms, split_version_name(it.claim.rule)[1]
-    values = [f"{path_text(path)} was {value(each)}" for path, each in terms.properties.items()]
+    values = [
+        f"{path_text(path)} as {value(each)} (set on {moment(terms.written[path].block_time_us)})"
+        for path, each in terms.properties.items()
+    ]
     text = f"The clause: {name(it.claim.rule)} {clause_phrase(it.clause)}."
-    text += f" Throughout, {listing(values)}." if values else ""
-    text += f" It was added on {moment(terms.added.block_time_us)}"
-    if terms.was_in_force:
+    text += f" This file takes {listing(values)}." if values else ""
+    text += f" The clause was added on {moment(terms.added.block_time_us)}"
+    if terms.bound:
         text += f", and bound {name(it.claim.id)} when the readings were taken or recorded."
     else:
         text += f". This file does NOT show that it bound {name(it.claim.id)} at the time."

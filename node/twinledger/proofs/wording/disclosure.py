@@ -50,12 +50,7 @@ def disclosure(
     if custody := facts.get("custody"):
         count = plural(len(custody), "hand-over or report", "hand-overs or reports")
         yield f"{count}, with signers, notes and reservations."
-    yield from _operations(operations, keys)
-    known = twins | {twin["model"] for twin in records}
-    if contents := {it for each in operations for it in _contents(each.operation, known)}:
-        listed = sorted(contents)[:_NAMED_MAX]
-        more = [f"{len(contents) - _NAMED_MAX:,} more"] * (len(contents) > _NAMED_MAX)
-        yield f"FURTHER contents of those operations: {'; '.join(listed + more)}."
+    yield from operation_sentences(operations, keys, twins | {twin["model"] for twin in records})
     receipts = [Receipt.decode(it.receipt) for block in claim.blocks for it in block.receipts]
     subjects = {word for it in receipts for event in it.events for word in event.subject.split()}
     if others := subjects - twins:
@@ -64,6 +59,17 @@ def disclosure(
     if facts["models"]:
         yield f"The whole definition of {_counted(facts['models'], 'model')}."
     yield "The ledger's founding file, and its companies with their keys and addresses."
+
+
+def operation_sentences(
+    operations: Sequence[Applied], keys: dict[str, set[str]], known: set[str]
+) -> Iterator[str]:
+    """Yields what operations disclose beyond the leaves' `keys` and the `known` names."""
+    yield from _operations(operations, keys)
+    if contents := {it for each in operations for it in _contents(each.operation, known)}:
+        listed = sorted(contents)[:_NAMED_MAX]
+        more = [f"{len(contents) - _NAMED_MAX:,} more"] * (len(contents) > _NAMED_MAX)
+        yield f"FURTHER contents of those operations: {'; '.join(listed + more)}."
 
 
 def _totals(totals: dict[str, Any]) -> str:

@@ -125,9 +125,8 @@ def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dro
     ward.ledger.twins.record("crate", {"heat": heat})
     ward.run(lake.wait_for_height(ward.ledger.linearize()))
     proof = ward.run(make_case(ward.mirror, NURSE, CaseRequest("crate", alarm="warm"))).proof
-    assert proof.proven.summary[0].endswith(
-        "50 minutes, peak 12.5. utility (the owner) had it the whole time."
-    )
+    words = "50 minutes, peak 12.5. utility (the owner) had it the whole time."
+    assert words in proof.proven.summary[0]
     assert (proof.proven.is_complete, proof.proven.is_private) == (True, True)
     bundle = Bundle.decode(proof.raw)
     dropped = replace(bundle, claim=replace(bundle.claim, private=())).encode()

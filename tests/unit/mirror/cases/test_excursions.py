@@ -1,6 +1,7 @@
 """Evidence for an alarm says who had the twin, and no part of it can be left out unnoticed."""
 
 import random
+import re
 import subprocess
 import sys
 from contextlib import closing
@@ -10,26 +11,29 @@ import pytest
 
 from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
 from tests.support.execution.chain import signer
-from tests.support.execution.protocol_2 import admitted
+from tests.support.execution.protocol_2 import admitted, approving, asked
+from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror.evidence import facts
-from tests.support.mirror.trips import Trips, at, disputes
+from tests.support.mirror.trips import CLAUSE, Trips, admin, at, disputes
 from tests.support.proofs.files import FORMATS
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role
-from twinledger.mirror.cases import finding
+from twinledger.mirror.cases import excursions, finding
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StatedEpisode
 from twinledger.twins.access_rules import Permission
+from twinledger.twins.rules.binding import followed_key
 
 pytestmark = pytest.mark.slow
 
 WARM = "above 8 from 09:40 UTC on 2 November 2026 until 10:30: 50 minutes, peak 14.2."
 TWO_LEGS = "It began with polar: 20 minutes. swift took over at 10:00: 30 minutes."
+IMPORTED = re.compile(r"( The clause was set after the readings\.)? As of [^.]+\.$")
 ENDINGS = {
     "goes-on": f"goes-on's temperature was {WARM} {TWO_LEGS}",
     "second-leg": "55 minutes, peak 14.2. swift had it the whole time.",
@@ -55,12 +59,17 @@ def cases(trips):
 
 @pytest.fixture
 def answer(trips, verifiers):
-    """Returns a case's answer, which both verifiers must give in the same words."""
+    """Returns a case's answer, which both verifiers must give in the same words.
+
+    It comes without the ending that all imported history has.
+    """
 
     def of(case, chain=trips):
         assert verifiers.agreed([chain.file(case)]) == {"PROVEN": 1}
         assert len(facts(case)["answer"].split()) <= 53
-        return facts(case)["answer"]
+        text, count = IMPORTED.subn("", facts(case)["answer"])
+        assert count == 1
+        return text
 
     return of
 
@@ -102,7 +111,7 @@ def test_a_period_that_cuts_the_excursion_says_so(trips, cases, answer):
     )
     early = answer(trips.evidence("goes-on", at("08:00"), at("10:00")))
     assert "at least 15 minutes" in early
-    assert early.endswith("It may have lasted LONGER than this file shows.")
+    assert early.endswith("It was still above 8 at the last reading: NO END is shown.")
     assert "had no excursion from 12:00" in answer(
         trips.evidence("goes-on", at("12:00"), at("14:00"))
     )
@@ -113,9 +122,174 @@ def test_a_period_without_an_excursion_says_how_long_the_logger_was_silent(trips
     assert silent.endswith("in 13 readings. No readings for 60 minutes of it.")
 
 
-def test_the_first_and_the_last_reading_of_a_series_are_no_cut(trips, answer):
+def test_the_first_reading_of_a_series_is_no_cut(trips, answer):
     trips.log(trips.carried("always"), ("05:00", "18:00"))
     assert "may have" not in answer(trips.evidence("always"))
+
+
+def test_an_episode_without_an_end_is_never_too_short(trips, answer):
+    times_us = range(at("08:00"), at("09:56"), 5 * MINUTE_US)
+    trips.record(trips.carried("dead"), [(us, 5 if us < at("09:40") else 12) for us in times_us])
+    for period in ((at("08:00"), at("10:00")), ()):
+        assert answer(trips.evidence("dead", *period)).endswith(
+            "at least 15 minutes, peak 12.0. polar had it the whole time."
+            " It was still above 8 at the last reading: NO END is shown."
+        )
+
+
+def test_no_excursion_is_claimed_only_from_the_first_reading(trips, answer):
+    times_us = range(at("07:14"), at("13:00"), 15 * MINUTE_US)
+    warm_us = range(at("09:14"), at("10:14"))
+    trips.record(trips.carried("sparse"), [(us, 12 if us in warm_us else 5) for us in times_us])
+    text = answer(trips.evidence("sparse", at("10:00"), at("12:00")))
+    assert "had no excursion from 10:14 on" in text
+    assert text.endswith("NOT shown: the 14 minutes before the first reading.")
+    assert answer(trips.evidence("sparse", at("15:00"), at("16:00"))).startswith(
+        "The file has NO reading of sparse's temperature from 15:00"
+    )
+
+
+def test_the_default_period_cuts_no_harmless_spell(trips, answer):
+    trips.hand_over(trips.box("edge"), "polar", at("08:00"))
+    trips.hand_over("edge", "swift", at("10:15"))
+    trips.log("edge", ("09:55", "10:05"), ("10:40", "11:30"), ("11:55", "12:05"))
+    case = trips.evidence("edge")
+    assert answer(case).endswith("50 minutes, peak 14.2. swift had it the whole time.")
+    assert (facts(case)["from_us"], facts(case)["to_us"]) == (at("09:00"), at("13:00"))
+
+
+def test_imported_history_says_calmly_that_the_clause_is_newer_and_has_its_date(cases):
+    assert facts(cases["goes-on"])["answer"].endswith(
+        f"{TWO_LEGS} The clause was set after the readings. As of 22 November 2026."
+    )
+
+
+def test_a_limit_or_a_version_from_between_the_trip_and_the_upload_is_named(tmp_path, answer):
+    by_property = "telemetry.temperature > reported.limit for 30m"
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        boxes = [trips.box("kept"), trips.box("raised", by_property, limit=8), trips.box("new")]
+        from_us = trips.now_us - trips.now_us % HOUR_US + HOUR_US
+        trips.wait_until(from_us + 3 * HOUR_US)
+        trips.run(op.update_twin("raised", set={"limit": 12}))
+        trips.adopt("new", "telemetry.temperature > 12 for 30m", version=2)
+        for box in boxes:
+            trips.record(
+                box, [(from_us + n * 600_000_000, 14 if 2 < n < 9 else 5) for n in range(12)]
+            )
+        with pytest.MonkeyPatch.context() as patch:  # the sender picks the newest limit
+            patch.setattr(excursions._Building, "_last_height_of", lambda it, _: it._scope.newest)
+            patch.setattr(finding, "_alarms", lambda _: [])
+            patch.setattr(finding, "height_at", lambda view, _: view.height)
+            kept, raised, new = (trips.evidence(it, from_us, from_us + 2 * HOUR_US) for it in boxes)
+    answer(kept, trips)
+    assert facts(kept)["answer"].endswith("had it the whole time. As of 04:00 that day.")
+    assert answer(raised, trips).endswith("reported.limit was set AFTER the readings.")
+    assert "takes reported.limit as 12 (set on 22 November 2026 at 04:00" in str(
+        raised.proof.proven.summary
+    )
+    assert answer(new, trips).endswith("The clause's version was set AFTER the readings.")
+
+
+def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer, monkeypatch):
+    add_clause = excursions._Building.add_clause
+
+    def with_newest(building):
+        add_clause(building)
+        building._last.present.append(followed_key(building._id))
+
+    def sell(box):
+        sale = op.transfer_twin(box, "maker", rules=[f"utility/{box}@1"])
+        approval = asked(trips, sale, parties=["member:maker"], by=admin("utility"))
+        assert approving(trips, approval, admin("maker")).committed
+
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        trips.run(op.create_twin("late"))
+        rule = definition(f"edition 2 when {CLAUSE} then raise excursion", "late", 'twin "late"')
+        trips.run(adopted(rule)[0])
+        sell(trips.box("early"))
+        from_us = trips.now_us - trips.now_us % HOUR_US + HOUR_US
+        trips.wait_until(from_us + 3 * HOUR_US)
+        samples = [(from_us + n * 600_000_000, 14 if 2 < n < 9 else 5) for n in range(12)]
+        for box in ("early", "late"):
+            trips.samples[box] = []
+            trips.record(box, samples)
+        sell("late")
+        period = from_us, from_us + 2 * HOUR_US
+        early = trips.evidence("early", *period, by="maker/admin")
+        monkeypatch.setattr(excursions._Building, "add_clause", with_newest)
+        monkeypatch.setattr(finding, "alarm_names", lambda *_: ["excursion"])
+        monkeypatch.setattr(finding, "_bound_version", lambda _: "utility/late@1")
+        late = trips.evidence("late", *period, by="maker/admin")
+    assert answer(early, trips).endswith("had it the whole time.")
+    assert "set after" not in facts(early)["answer"]
+    assert answer(late, trips).endswith("The clause is NOT shown to have applied then.")
+
+
+@pytest.mark.parametrize("clock", ["10:30", "15:00"])
+def test_an_unsigned_take_over_that_ends_a_blamed_leg_is_named(trips, answer, clock):
+    trips.hand_over(box := trips.box(f"taken-{clock[:2]}"), "polar", at("08:00"))
+    trips.log(box, ("09:40", "10:30"))
+    trips.run(op.report_custody(box, "polar", "no answer", lost=False))
+    trips.hand_over(box, "swift", at(clock), signers=("utility", "swift"))
+    assert answer(trips.evidence(box)).endswith(
+        "polar had it the whole time. polar did NOT sign the take-over."
+    )
+
+
+def test_the_values_that_came_along_with_a_sale_are_named(trips, answer):
+    trips.log(trips.box("priced"), ("09:40", "10:30"))
+    sale = op.transfer_twin("priced", "polar")
+    sale.transfer_twin.observed_at_us = at("10:00")
+    others = op.update_twin("priced", set={"price": 7}), op.create_twin("aside", set={"margin": 3})
+    trips.run(*others, sale, by=[admin("utility"), admin("polar")])
+    answer(case := trips.evidence("priced"))
+    further = "2 FURTHER values in those operations: aside's margin and priced's price."
+    assert further in case.notes.discloses
+
+
+def test_a_first_report_that_is_dated_before_a_sale_begins_the_buyers_leg(trips, answer):
+    trips.log(trips.box("reported"), ("09:40", "10:30"))
+    trips.sell("reported", "utility", "polar", at("09:30"))
+    report = op.report_custody("reported", "polar", "gone", lost=True, at=Timestamp(at("09:15")))
+    trips.run(report, by=[admin("polar")])
+    case = trips.evidence("reported", at("09:00"), at("11:00"), by="polar/admin")
+    assert answer(case).endswith("polar had it the whole time.")
+
+
+def test_an_owner_is_the_senders_word_if_a_sale_and_a_sale_back_may_be_hidden(
+    trips, answer, monkeypatch
+):
+    trips.log(trips.box("back"), ("09:40", "10:30"))
+    trips.sell("back", "utility", "polar", at("09:00"))
+    trips.sell("back", "polar", "utility", at("11:00"))
+    for count in range(3):
+        trips.run(op.update_twin("back", set={"count": count}))
+    trips.hand_over("back", "swift", at("12:00"))
+    period = at("08:00"), at("13:00")
+    assert answer(trips.evidence("back", *period)).endswith(
+        "polar (the owner) had it the whole time."
+    )
+    monkeypatch.setattr(excursions._Building, "_add_sale", lambda *_: None)
+    monkeypatch.setattr(excursions._Building, "_add_receipts", lambda *_: None)
+    assert answer(trips.evidence("back", *period)).endswith(
+        "utility (the owner) had it the whole time. Who owned it is the SENDER'S WORD."
+    )
+
+
+def test_the_largest_share_is_always_named(trips, answer):
+    trips.log(trips.box("relay"), ("08:00", "14:00"))
+    for receiver, clock in (("maker", "08:05"), ("polar", "08:15"), ("swift", "08:30")):
+        trips.hand_over("relay", receiver, at(clock))
+    assert "It began with utility. swift 330 minutes, polar 15 minutes" in answer(
+        trips.evidence("relay")
+    )
+
+
+def test_warnings_that_do_not_fit_are_counted_and_follow_the_answer(trips, cases, monkeypatch):
+    monkeypatch.setattr("twinledger.proofs.excursions.answer.WORDS_MAX", 20)
+    first, *rest = trips.evidence("taken-over").proof.proven.claim.summary
+    assert first.endswith("See 2 WARNINGS below. As of 22 November 2026.")
+    assert rest[0] == "WARNING: polar did NOT sign the take-over."
 
 
 def test_a_version_that_came_after_the_readings_is_marked(trips, answer):
@@ -129,7 +303,7 @@ def test_a_later_owners_correction_comes_with_both_values(trips, answer):
     trips.sell("resold", "utility", "maker")
     trips.correct("resold", {at("09:40"): 6.0, at("10:05"): None}, by="maker")
     case = trips.evidence("resold")
-    assert answer(case).endswith("leaving polar 15 minutes and swift 30 minutes, peak 13.0.")
+    assert answer(case).endswith("leaving polar 15 minutes and swift 30 minutes. Clause set later.")
     assert "from 9.5 to 6.0" in " ".join(case.proof.proven.summary)
 
 
@@ -242,7 +416,8 @@ def test_the_episodes_are_those_that_a_mirror_finds(trips, answer, seed):
             found = finding.scan(view, inputs, 0, finding.END_US, as_recorded=as_recorded).episodes
         figures = facts(case)[key] or facts(case)["figures"]
         names = ("start_us", "end_us", "held_us", "peak", "gap_us")
-        expected = [tuple(getattr(it, name) for name in names) for it in found if it.lasted]
+        found = [it for it in found if it.lasted or it.end_us is None]
+        expected = [tuple(getattr(it, name) for name in names) for it in found]
         assert [tuple(map(it.get, names)) for it in figures["excursions"]] == expected
         assert sum(figures["by_custodian"].values()) == figures["held_us"]
 

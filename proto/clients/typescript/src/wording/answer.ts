@@ -1,11 +1,12 @@
 /**
  * The answer of the evidence for an alarm: when, how long and with whom, in at most 53 words.
  *
- * It has three lengths, and the longest that fits is taken. Each has every warning.
+ * It has four lengths, and the longest that fits is taken. Each has every warning. If none
+ * fits, the answer counts the warnings, and they follow it.
  */
 
 import { natural } from "../core/bytes.js";
-import { memberOf } from "../core/names.js";
+import { memberOf, partition } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
 import { GAP_US, legAt, sum } from "../verify/excursions/episodes.js";
 import {
@@ -17,7 +18,7 @@ import {
   type Share,
 } from "../verify/excursions/result.js";
 import { DAY_US } from "../verify/series/days.js";
-import { minutes } from "./clauses.js";
+import { minutes, pathText } from "./clauses.js";
 import { day, grouped, moment } from "./formats.js";
 import { name, plural, some, value } from "./phrases.js";
 
@@ -26,14 +27,36 @@ const WORDS_MAX = 53;
 const SHARES_MAX = 4;
 
 type Length = "full" | "summed" | "terse";
+/** The length of the figures, and whether the warnings are terse. */
+const FORMS = [
+  ["full", false],
+  ["summed", false],
+  ["summed", true],
+  ["terse", true],
+] as const;
 
-/** Returns the sentences of the first screen. */
-export function answer(it: CheckedExcursion): string {
-  const text = (length: Length) => [...sentences(it, length)].join(" ");
-  const fitting = [text("full"), text("summed")].find(
-    (each) => each.split(" ").length <= WORDS_MAX,
-  );
-  return fitting ?? text("terse");
+/** Returns the text of the first screen, and then the warnings that did not fit into it. */
+export function answer(it: CheckedExcursion): string[] {
+  for (const [length, isTerse] of FORMS) {
+    const text = [...sentences(it, length), ...warnings(it, isTerse), asOf(it)].join(" ");
+    if (text.split(" ").length <= WORDS_MAX) return [text];
+  }
+  const all = [...warnings(it, false)];
+  const counted = `See ${plural(all.length, "WARNING", "WARNINGS")} below.`;
+  const text = [...sentences(it, "terse"), counted, asOf(it)].join(" ");
+  return [text, ...all.map((each) => `WARNING: ${each}`)];
+}
+
+/** Returns the date of the state: a hand-over or a correction may have been recorded since. */
+function asOf(it: CheckedExcursion): string {
+  const [{ timeUs }, [first]] = [it.header, leading(it).excursions];
+  const isSameDay = first && first.startUs / DAY_US === timeUs / DAY_US;
+  return isSameDay ? `As of ${clock(timeUs)} that day.` : `As of ${day(timeUs)}.`;
+}
+
+/** Returns the times of the readings that have a value, ascending. */
+export function timesOf({ readings }: CheckedExcursion): bigint[] {
+  return readings.current.flatMap((it) => (it.value === null ? [] : it.timeUs)).sort(natural);
 }
 
 /** Returns `above 8`, if the clause is that simple. */
@@ -57,12 +80,17 @@ function* sentences(it: CheckedExcursion, length: Length): Generator<string> {
   if (first && share) {
     yield extent(it, figures, first, length);
     yield* custodians(figures, first, share, length);
-  } else {
-    const count = plural(it.readings.current.length, "reading");
-    yield `${subject(it)} had no excursion from ${dated(it.fromUs)} to ${dated(it.toUs)} UTC, in ${count}.`;
-  }
+  } else yield noExcursion(it);
   if (it.recorded) yield correction(it, length);
-  yield* warnings(it, figures, length === "terse");
+}
+
+/** The value that holds at the period's beginning is not in the file, so it claims less. */
+function noExcursion(it: CheckedExcursion): string {
+  const [firstUs] = timesOf(it);
+  const period = `from ${dated(firstUs ?? it.fromUs)} to ${dated(it.toUs)} UTC`;
+  if (it.judge && firstUs === undefined)
+    return `The file has NO reading of ${subject(it)} ${period}.`;
+  return `${subject(it)} had no excursion ${period}, in ${plural(it.readings.current.length, "reading")}.`;
 }
 
 function subject({ id, judge }: CheckedExcursion): string {
@@ -101,11 +129,6 @@ function* custodians(
     yield `${isCutBefore ? "First shown" : "It began"} with ${name(first.leg.custodian)}.`;
     yield `${totals(figures, length === "terse" ? 2 : 3)}.`;
   }
-  const givers = new Set(
-    shares.flatMap(({ leg }) => (leg.kind === "take-over" ? name(leg.giver) : [])),
-  );
-  if (givers.size && length !== "terse")
-    yield `${some([...givers], 1)} did NOT sign the take-over.`;
 }
 
 function holder({ custodian, kind }: Leg): string {
@@ -119,9 +142,12 @@ function shareSentence({ leg, fromUs, heldUs, isStart }: Share, firstUs: bigint)
   return `${name(leg.custodian)} ${verb} at ${when}: ${held}.`;
 }
 
+/** If not all can be named, the largest are. */
 function totals({ byCustodian }: Figures, most: number): string {
+  const all = [...byCustodian];
+  if (all.length > most) all.sort((one, other) => natural(other[1], one[1]));
   return some(
-    [...byCustodian].map(([who, us]) => `${name(who)} ${minutes(us)}`),
+    all.map(([who, us]) => `${name(who)} ${minutes(us)}`),
     most,
   );
 }
@@ -136,24 +162,43 @@ function correction(it: CheckedExcursion, length: Length): string {
   }
   if (length === "terse") return `CORRECTED to ${minutes(current.heldUs)}.`;
   const left = current.excursions.length
-    ? totals(current, 2) + peakPhrase(current)
+    ? totals(current, 2) + (length === "full" ? peakPhrase(current) : "")
     : "no excursion";
   return `${who} CORRECTED ${count}, leaving ${left}.`;
 }
 
 /** Yields only what could change who is named, or for how long. */
-function* warnings(
-  it: CheckedExcursion,
-  { excursions, shares }: Figures,
-  isTerse: boolean,
-): Generator<string> {
+function* warnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+  yield* custodyWarnings(it, isTerse);
+  yield* readingWarnings(it, isTerse);
+  yield* clauseWarnings(it, isTerse);
+}
+
+function* custodyWarnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+  const legs = [...leading(it).shares, ...it.current.shares].map((each) => each.leg);
+  const givers = new Set([
+    ...legs.flatMap((each) => (each.kind === "take-over" ? each.giver : [])),
+    ...legs.flatMap((each) => (each.isTaken ? each.custodian : [])),
+  ]);
+  if (givers.size) {
+    const who = some([...givers].map(name), 1);
+    yield isTerse ? "A take-over is UNSIGNED." : `${who} did NOT sign the take-over.`;
+  }
+  if (!legs.every((each) => each.isProven)) {
+    yield isTerse ? "Owner UNCONFIRMED." : "Who owned it is the SENDER'S WORD.";
+  }
+}
+
+function* readingWarnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+  const [{ excursions, shares }, [firstUs]] = [leading(it), timesOf(it)];
   const every = [...excursions, ...it.current.excursions];
-  const ends = [
-    every.some((each) => each.isCutBefore) && "begun EARLIER",
-    every.some((each) => each.isCutAfter) && "lasted LONGER",
-  ].filter(Boolean);
-  if (ends.length)
-    yield `It may have ${ends.join(" and ")}${isTerse ? "" : " than this file shows"}.`;
+  if (every.some((each) => each.isCutBefore)) {
+    yield `It may have begun EARLIER${isTerse ? "" : " than this file shows"}.`;
+  }
+  if (every.some((each) => each.isOpen)) {
+    const still = `It was still ${statePhrase(it)} at the last reading: `;
+    yield `${it.judge && !isTerse ? still : ""}NO END is shown.`;
+  }
   const [first] = excursions;
   if (first && first.previousUs !== null && first.startUs - first.previousUs > GAP_US) {
     const before = it.legs[legAt(it.legs, first.previousUs)]?.custodian ?? "";
@@ -163,22 +208,41 @@ function* warnings(
   }
   const gapUs = first ? sum(shares.map((each) => each.gapUs)) : unreadUs(it);
   if (gapUs) yield `No readings for ${minutes(gapUs)}${isTerse ? "" : " of it"}.`;
-  if (isTerse && shares.some(({ leg }) => leg.kind === "take-over"))
-    yield "A take-over is UNSIGNED.";
+  if (!first && firstUs !== undefined && firstUs > it.fromUs) {
+    yield `NOT shown: the ${minutes(firstUs - it.fromUs)} before the first reading.`;
+  }
   if (it.readings.gaps.length) {
     yield isTerse ? "Readings are MISSING." : "Private readings are MISSING or disputed.";
   }
-  if (!it.terms.wasInForce) {
+}
+
+/** A first version that came after the readings is ordinary for imported history. */
+function* clauseWarnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+  const [{ bound, written }, timesUs] = [it.terms, timesOf(it)];
+  if (!bound)
     yield isTerse ? "Clause UNCONFIRMED." : "The clause is NOT shown to have applied then.";
+  const [firstUs, lastUs] = [timesUs[0], timesUs.at(-1)];
+  if (firstUs === undefined || lastUs === undefined) return;
+  const late = (what: string, timeUs: bigint, isCalm = false) =>
+    `${what} was set ${isCalm ? "after" : "AFTER"} ${timeUs > lastUs ? "the readings" : "the first reading"}.`;
+  let saidHeight = 0n;
+  if (bound && bound.blockTimeUs > firstUs) {
+    const isFirst = partition(it.rule, "@")[1] === "1";
+    const what = isFirst ? "The clause" : "The clause's version";
+    saidHeight = bound.height;
+    const terse = `Clause set ${isFirst ? "later" : "LATER"}.`;
+    yield isTerse ? terse : late(what, bound.blockTimeUs, isFirst);
+  }
+  for (const [path, { blockTimeUs, height }] of written) {
+    if (blockTimeUs <= firstUs || height <= saidHeight) continue;
+    yield isTerse ? `${pathText(path)} set LATER.` : late(pathText(path), blockTimeUs);
   }
 }
 
 /** Returns the length of the period's gaps, in which an excursion would have gone unseen. */
-function unreadUs({ readings, fromUs, toUs }: CheckedExcursion): bigint {
-  const timesUs = readings.current
-    .flatMap((it) => (it.value === null ? [] : it.timeUs))
-    .sort(natural);
-  const lengthsUs = [...timesUs, toUs].map((endUs, at) => endUs - (timesUs[at - 1] ?? fromUs));
+function unreadUs(it: CheckedExcursion): bigint {
+  const timesUs = timesOf(it);
+  const lengthsUs = timesUs.map((startUs, at) => (timesUs[at + 1] ?? it.toUs) - startUs);
   return sum(lengthsUs.filter((each) => each > GAP_US));
 }
 

@@ -72,14 +72,8 @@ function* sentences(claim: CheckedCase): Generator<string> {
   if (claim.custody.length) {
     yield `${plural(claim.custody.length, ...ENTRY_NOUNS)}, with signers, notes and reservations.`;
   }
-  if (claim.operations.length) yield* operationSentences(claim.operations, keys);
   const known = new Set([...twins, ...records.map(({ twin }) => twin.model)]);
-  const contents = distinct(claim.operations.flatMap((it) => [...contentsOf(it.operation, known)]));
-  if (contents.length) {
-    const more =
-      contents.length > NAMED_MAX ? [`${grouped(contents.length - NAMED_MAX)} more`] : [];
-    yield `FURTHER contents of those operations: ${[...contents.slice(0, NAMED_MAX), ...more].join("; ")}.`;
-  }
+  yield* describeOperations(claim.operations, keys, known);
   const others = claim.receipts
     .flatMap(({ events }) => events.flatMap(({ subject }) => subject.split(" ")))
     .filter((word) => word && !twins.has(word));
@@ -88,6 +82,21 @@ function* sentences(claim: CheckedCase): Generator<string> {
   }
   if (claim.models.length) yield `The whole definition of ${counted(claim.models, "model")}.`;
   yield "The ledger's founding file, and its companies with their keys and addresses.";
+}
+
+/** Yields what operations disclose beyond the leaves' `keys` and the `known` twins and models. */
+export function* describeOperations(
+  operations: readonly Applied[],
+  keys: Keys,
+  known: Set<string>,
+): Generator<string> {
+  if (operations.length) yield* operationSentences(operations, keys);
+  const contents = distinct(operations.flatMap((it) => [...contentsOf(it.operation, known)]));
+  if (contents.length) {
+    const more =
+      contents.length > NAMED_MAX ? [`${grouped(contents.length - NAMED_MAX)} more`] : [];
+    yield `FURTHER contents of those operations: ${[...contents.slice(0, NAMED_MAX), ...more].join("; ")}.`;
+  }
 }
 
 function entries(whose: string, keys: readonly string[]): string[] {

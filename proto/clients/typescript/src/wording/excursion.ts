@@ -5,9 +5,10 @@ import { partition } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
 import { lengthOf, sharesOf, sum } from "../verify/excursions/episodes.js";
 import type { CheckedExcursion, Episode } from "../verify/excursions/result.js";
-import { answer } from "./answer.js";
+import { answer, timesOf } from "./answer.js";
 import { clausePhrase, minutes, pathText } from "./clauses.js";
 import { custodySentence, ENTRY_NOUNS, recordingSentence } from "./custody.js";
+import { describeOperations } from "./disclosure.js";
 import { grouped, moment } from "./formats.js";
 import { firstOf, listing, name, names, plural, some, value, when } from "./phrases.js";
 import { describeGap, disclosureSentence, sourceSentences } from "./series.js";
@@ -18,7 +19,7 @@ const NAMED_MAX = 20;
 
 /** Yields the answer, and then what it rests on. */
 export function* excursionSummary(it: CheckedExcursion): Generator<string> {
-  yield answer(it);
+  yield* answer(it);
   yield* clauseSentences(it);
   if (it.series) yield* readingSentences(it);
   yield* firstOf(excursions(it), "excursion");
@@ -46,18 +47,17 @@ export function* excursionStatements(it: CheckedExcursion): Generator<string> {
 }
 
 /** Yields what a reader might wrongly take it to prove. */
-export function* excursionLimits({
-  judge,
-  header,
-  laterBlocks,
-  legs,
-}: CheckedExcursion): Generator<string> {
+export function* excursionLimits(it: CheckedExcursion): Generator<string> {
+  const [{ judge, header, laterBlocks, legs }, [firstUs]] = [it, timesOf(it)];
   if (!judge) yield "The start, end, peak and minutes: this verifier cannot evaluate the clause.";
   yield "Anything about other times or other rules: the sender chose the period and the clause.";
+  if (firstUs !== undefined && firstUs > it.fromUs) {
+    yield `Which value held before the period's first reading, of ${moment(firstUs)}.`;
+  }
   const later = laterBlocks ? ` The ledger already had ${plural(laterBlocks, "later block")}.` : "";
   yield `That no reading, correction or hand-over of the period was recorded after ${when(header)}.${later}`;
   yield "That the readings' times and unit are right, or who is at fault.";
-  if (legs[0]?.kind === "owner") {
+  if (!legs[0]?.isProven) {
     yield "That the owner did not sell it and buy it back, before any hand-over was recorded.";
   }
 }
@@ -76,7 +76,8 @@ function* disclosure(it: CheckedExcursion): Generator<string> {
     const count = plural(readings.corrections.length, "correction");
     yield `${count}, also by later owners, with authors, reasons, and old and new values.`;
   }
-  const keys = new Set(states.flatMap(({ leaves }) => leaves.map((leaf) => leaf.key)));
+  const shown = new Set(states.flatMap(({ leaves }) => leaves.map((leaf) => leaf.key)));
+  const keys = new Set(shown);
   if (keys.delete(SERIES + it.series)) {
     yield "Who recorded readings, with the series' size, first date and newest reading at that moment, which may be from outside the period.";
   }
@@ -86,7 +87,9 @@ function* disclosure(it: CheckedExcursion): Generator<string> {
     const count = plural(it.entries.length, ...ENTRY_NOUNS);
     yield `${count}, with signers, notes and reservations: those of the period and the nearest on each side. Also who has the twin now.`;
   }
-  if (it.operations) yield `${plural(it.operations, "operation")} in full, for the twin's sales.`;
+  if (it.updates) yield `The kind and time of ${plural(it.updates, "update")} of the twin.`;
+  const known = new Set([it.id, ...states.map(({ twin }) => twin.model)]);
+  yield* describeOperations(it.operations, new Map([[it.id, shown]]), known);
   if (it.others.length) {
     const others = some(it.others.map(name), NAMED_MAX);
     yield `That the same transactions concerned other twins, rules or keys: ${others}.`;
@@ -106,16 +109,17 @@ function* clauseSentences({
   states,
 }: CheckedExcursion): Generator<string> {
   const number = BigInt(partition(rule, "@")[1]);
-  const values = [...terms.properties].map(
-    ([path, each]) => `${pathText(path)} was ${value(each)}`,
+  const values = [...terms.written].map(
+    ([path, { blockTimeUs }]) =>
+      `${pathText(path)} as ${value(terms.properties.get(path) ?? null)} (set on ${moment(blockTimeUs)})`,
   );
-  const bound = terms.wasInForce
+  const bound = terms.bound
     ? `, and bound ${name(id)} when the readings were taken or recorded.`
     : `. This file does NOT show that it bound ${name(id)} at the time.`;
   yield [
     `The clause: ${name(rule)} ${clausePhrase(clause)}.`,
-    values.length > 0 && `Throughout, ${listing(values)}.`,
-    `It was added on ${moment(terms.added.blockTimeUs)}${bound}`,
+    values.length > 0 && `This file takes ${listing(values)}.`,
+    `The clause was added on ${moment(terms.added.blockTimeUs)}${bound}`,
     terms.latest > number && `The rule's newest version is ${terms.latest}.`,
     terms.withdrawn >= number && "This version has been withdrawn.",
   ]

@@ -28,7 +28,7 @@ import { begun, figuresOf, greatest, least, scan } from "./episodes.js";
 import { checkLegs } from "./legs.js";
 import { checkReadings, heightBefore } from "./readings.js";
 import { type Claim, checkRecords, type Records, type State, take, takeAny } from "./records.js";
-import type { CheckedExcursion, Episode, Figures, Readings } from "./result.js";
+import type { CheckedExcursion, Episode, Figures, Readings, Since } from "./result.js";
 
 const STATED_MAX = 1_000;
 const CALENDAR_END_US = 253_402_300_800_000_000n;
@@ -61,7 +61,9 @@ export function checkExcursion(claim: Claim, head: Checkpoint): Omit<CheckedExcu
   need(isRead, "its rule does not read its series");
   const readings = checkReadings(claim, records, head);
   const { legs, entries } = checkLegs(claim, records);
-  const properties = propertiesOf(claim, clause, records, readings);
+  const proven = propertiesOf(claim, clause, records, readings);
+  const properties = new Map(proven.map(([path, value]) => [path, value]));
+  const written = new Map(proven.map(([path, , since]) => [path, since]));
   const judge = judgeOf(claim, clause, records, properties);
   const figures = (asRecorded: boolean) =>
     figuresOf(episodesOf(claim, records, readings, judge, asRecorded), clause, judge, legs);
@@ -69,10 +71,13 @@ export function checkExcursion(claim: Claim, head: Checkpoint): Omit<CheckedExcu
   const first = recorded.excursions[0] ?? current.excursions[0];
   const startUs = first?.startUs ?? extentOf(readings, fromUs)[0];
   const height = heightBefore(claim, readings, startUs, startUs + 1n);
-  const wasInForce = errorsAs("PROOF_STATE", () => [...bindings(claim, version, heads)]).some(
-    ([state, since]) =>
-      state.header.height === height || spans(since, state, records, startUs, startUs),
-  );
+  const [bound = null] = errorsAs("PROOF_STATE", () => [...bindings(claim, version, heads)])
+    .filter(
+      ([state, since]) =>
+        state.header.height === height || spans(since, state, records, startUs, startUs),
+    )
+    .map(([, since]) => since)
+    .sort((one, other) => natural(one.height, other.height));
   need(
     states.every((it) => !it.values.size),
     "it has a record that it does not need",
@@ -80,8 +85,9 @@ export function checkExcursion(claim: Claim, head: Checkpoint): Omit<CheckedExcu
   return {
     ...{ header: last.header, id, alarm, rule, series, fromUs, toUs, clause, judge, readings },
     ...{ legs, entries, current, states, operations, others },
+    updates: new Set(records.events.map((it) => it.event.version)).size,
     complete: judge !== null && !readings.gaps.length,
-    terms: { added: version.origin, ...(heads.get(last) ?? NO_RULE), wasInForce, properties },
+    terms: { added: version.origin, ...(heads.get(last) ?? NO_RULE), bound, properties, written },
     recorded: outline(current) === outline(recorded) ? null : recorded,
     laterBlocks: head.size - 1n - last.header.height,
   };
@@ -114,12 +120,13 @@ function headOf(state: State, version: string, { last }: Records) {
   );
 }
 
-/** Yields each state in which the version binds the twin, with the earliest that it could. */
-function* bindings(
-  { id, rule }: Claim,
-  version: Version,
-  heads: Heads,
-): Generator<[State, Origin]> {
+/**
+ * Yields each state in which the version binds the twin, and since when that is shown.
+ *
+ * The record of the rules that follow a twin has no origin, so the first state with it counts.
+ */
+function* bindings({ id, rule }: Claim, version: Version, heads: Heads): Generator<[State, Since]> {
+  let following: Since | undefined;
   const [name, digits] = partition(rule, "@");
   const [number, { scope }] = [BigInt(digits), version];
   for (const [state, { latest, withdrawn }] of heads) {
@@ -132,13 +139,16 @@ function* bindings(
     if (number <= withdrawn || number > latest) continue;
     const rules = followed && stored(followed, fields({ rules: list(str) }), "a record").rules;
     const it = accepted && stored(accepted, fields({ origin, version: int }), "a record");
-    if (rules?.includes(rule)) yield [state, version.origin];
-    else if (isInScope && it?.version === number) yield [state, it.origin];
+    if (rules?.includes(rule)) {
+      following ??= { height: state.header.height, blockTimeUs: state.header.timeUs };
+      yield [state, following];
+    }
+    if (isInScope && it?.version === number) yield [state, it.origin];
   }
 }
 
 /** Returns whether a record of a state was on the ledger from one time until another. */
-function spans(since: Origin, state: State, { last }: Records, firstUs: bigint, lastUs: bigint) {
+function spans(since: Since, state: State, { last }: Records, firstUs: bigint, lastUs: bigint) {
   return since.blockTimeUs <= firstUs && (state === last || state.header.timeUs >= lastUs);
 }
 
@@ -148,18 +158,18 @@ function propertiesOf(claim: Claim, clause: Clause, records: Records, readings: 
   const height = heightBefore(claim, readings, firstUs, lastUs + 1n);
   const candidates = (path: string) =>
     records.states.flatMap((state) =>
-      state.leaves.flatMap((leaf): [string, CanonicalValue][] => {
+      state.leaves.flatMap((leaf): [string, CanonicalValue, Origin][] => {
         if (leaf.kind !== "property" || !`${path}/`.startsWith(`${leaf.key}/`)) return [];
         const isPrior =
           height !== undefined && leaf.origin.height <= height && height <= state.header.height;
         const sinceUs = isPrior ? leaf.origin.blockTimeUs : firstUs;
         const value = entryAt(leaf.value, leaf.key, path);
         return spans(leaf.origin, state, records, sinceUs, lastUs) && isScalar(value)
-          ? [[path, value]]
+          ? [[path, value, leaf.origin]]
           : [];
       }),
     );
-  return new Map(inputsOf(clause).properties.flatMap((path) => candidates(path).slice(0, 1)));
+  return inputsOf(clause).properties.flatMap((path) => candidates(path).slice(0, 1));
 }
 
 /** A sender may state figures only if none can be computed, or if the unit may have changed. */
@@ -192,7 +202,7 @@ function episodesOf(
   // The other gaps put readings in doubt, but leave none out that count.
   const holes = readings.gaps.filter(({ kind }) => kind !== "refused" && kind !== "disputed");
   const samples = asRecorded ? readings.asRecorded : readings.current;
-  // The series' record says whether it has any reading before or after the period.
+  // The series' record says whether it has any reading before the period.
   const leaf = last.leaves.find((it) => it.key === SERIES + claim.series);
   const span = !readings.private && leaf?.kind === "series" ? leaf : undefined;
   return scan(
@@ -202,7 +212,6 @@ function episodesOf(
   ).map((it) => ({
     ...it,
     isCutBefore: it.previousUs === null && !(span && span.earliestUs >= claim.fromUs),
-    isCutAfter: it.isOpen && !(span && span.latestUs < claim.toUs),
   }));
 }
 
@@ -213,6 +222,6 @@ function stated({ stated: all, fromUs, toUs }: Claim, asRecorded: boolean): Epis
   need(isOrdered && own.length <= STATED_MAX, "its stated figures are not of its period");
   return own.map(({ startUs, untilUs, isOpen, peak }) => ({
     ...begun(startUs, null),
-    ...{ untilUs, isOpen, peak, isCutBefore: startUs === fromUs, isCutAfter: isOpen },
+    ...{ untilUs, isOpen, peak, isCutBefore: startUs === fromUs },
   }));
 }

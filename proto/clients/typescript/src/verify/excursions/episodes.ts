@@ -25,7 +25,7 @@ export function lengthOf({ startUs, untilUs }: Episode): bigint {
 }
 
 export function begun(startUs: bigint, previousUs: bigint | null): Episode {
-  const unknown = { peak: null, gaps: [], isCutBefore: false, isCutAfter: false };
+  const unknown = { peak: null, gaps: [], isCutBefore: false };
   return { startUs, untilUs: startUs, previousUs, isOpen: true, ...unknown };
 }
 
@@ -108,7 +108,7 @@ export function figuresOf(
   legs: readonly Leg[],
 ): Figures {
   const counts = (it: Episode) =>
-    inTotal || lengthOf(it) >= durationUs || it.isCutBefore || it.isCutAfter;
+    inTotal || lengthOf(it) >= durationUs || it.isCutBefore || it.isOpen;
   const excursions = episodes.filter(counts);
   const shares = excursions.flatMap((it) => sharesOf(it, legs));
   const byCustodian = new Map<string, bigint>();

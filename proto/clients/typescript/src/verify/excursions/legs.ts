@@ -8,14 +8,25 @@ import { greatest, least, legAt } from "./episodes.js";
 import { type Claim, type Records, type State, stateAt, take } from "./records.js";
 import type { CustodyEntry, Leg } from "./result.js";
 
+/** The updates that it takes. A single sale would show in the next state. */
+const SALE_AND_BACK = 2;
+const PLAIN = { isTaken: false, isProven: true };
+
 /** Returns the legs of the period, and the entries in the file; or throws PROOF_STATE. */
 export function checkLegs(claim: Claim, records: Records) {
   const entries = errorsAs("PROOF_STATE", () => checkEntries(claim, records.last));
   const [oldest] = entries;
-  const all = oldest && oldest.sinceUs <= claim.fromUs ? [] : owners(claim, records, oldest);
+  let all: Leg[] = [];
+  if (!oldest || oldest.sinceUs > claim.fromUs) {
+    const [own, untilVersion] = owners(claim, records, oldest);
+    const isProven = unshown(records, untilVersion) < SALE_AND_BACK;
+    all = own.map((it) => ({ ...it, isProven }));
+  }
   for (const { receiver, sinceUs, kind, giver } of entries) {
-    if (receiver !== giver || !all.length)
-      all.push({ custodian: receiver, fromUs: sinceUs, kind, giver });
+    const previous = all.at(-1);
+    if (receiver === previous?.custodian) continue;
+    if (previous && kind === "take-over") all[all.length - 1] = { ...previous, isTaken: true };
+    all.push({ custodian: receiver, fromUs: sinceUs, kind, giver, ...PLAIN });
   }
   const legs = all
     .slice(legAt(all, claim.fromUs))
@@ -39,12 +50,19 @@ function checkEntries(claim: Claim, state: State): CustodyEntry[] {
   return entries;
 }
 
+/** Returns how many updates after the first state, and before a version, have no receipt. */
+function unshown({ states: [{ twin }], events }: Records, untilVersion: bigint): bigint {
+  const versions = new Set(events.map((it) => it.event.version));
+  const shown = [...versions].filter((it) => twin.version < it && it < untilVersion);
+  return untilVersion - twin.version - 1n - BigInt(shown.length);
+}
+
 /**
- * Returns the legs before the first entry.
+ * Returns the legs before the first entry, and a version from which no sale changes them.
  *
  * Each sale comes with the state before it, so that no change of the owner goes unexplained.
  */
-function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined): Leg[] {
+function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined): [Leg[], bigint] {
   const [first, ...later] = records.states;
   const { height, timeUs } = first.header;
   const isNew =
@@ -57,23 +75,39 @@ function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined)
     (it) =>
       it.event.kind === "TWIN_TRANSFERRED" && height < it.header.height && it.header.height < end,
   );
-  let leg: Leg = { custodian: first.twin.owner, fromUs: claim.fromUs, kind: "owner", giver: "" };
+  let leg: Leg = {
+    custodian: first.twin.owner,
+    fromUs: claim.fromUs,
+    kind: "owner",
+    giver: "",
+    ...PLAIN,
+  };
   const legs = [leg];
   for (const state of later) {
     const due = sales.filter((it) => it.header.height <= state.header.height);
     sales = sales.slice(due.length);
-    for (const { header, applied } of due) {
+    for (const { header, event, applied } of due) {
       const sale = applied?.operation.kind;
       const isWhole = sale?.case === "transferTwin" && stateAt(records, header.height - 1n);
       need(isWhole, "it lacks a part of a sale");
       const soldUs = least(sale.value.observedAtUs ?? header.timeUs, header.timeUs);
-      if (soldUs >= untilUs) return legs;
+      if (soldUs >= untilUs) return [legs, event.version];
       const fromUs = greatest(soldUs, leg.fromUs);
-      leg = { custodian: sale.value.newOwner, fromUs, kind: "owner", giver: leg.custodian };
+      leg = {
+        custodian: sale.value.newOwner,
+        fromUs,
+        kind: "owner",
+        giver: leg.custodian,
+        ...PLAIN,
+      };
       legs.push(leg);
     }
     need(state.header.height >= end || state.twin.owner === leg.custodian, "it lacks a sale");
   }
   need(!entry || entry.giver === leg.custodian, "it lacks a sale");
-  return legs;
+  const versions = [
+    ...records.states.flatMap((it) => (it.header.height >= end - 1n ? it.twin.version + 1n : [])),
+    ...records.events.flatMap((it) => (it.header.height >= end ? it.event.version : [])),
+  ];
+  return [legs, versions.reduce(least)];
 }

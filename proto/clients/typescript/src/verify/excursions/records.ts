@@ -35,7 +35,7 @@ export interface Records {
   readonly last: State;
   /** Those of the twin, in the ledger's order. */
   readonly events: readonly Happened[];
-  readonly operations: number;
+  readonly operations: readonly Applied[];
   readonly others: readonly string[];
 }
 
@@ -79,7 +79,7 @@ export function checkRecords(claim: Claim, head: Checkpoint): Records {
     states,
     last,
     events: every.filter(({ event }) => event.subject === claim.id && event.version),
-    operations: every.filter((it) => it.applied).length,
+    operations: every.flatMap((it) => it.applied ?? []),
     others: [...subjects].filter((it) => it && it !== claim.id && it !== claim.rule).sort(),
   };
 }

@@ -6,6 +6,7 @@
  */
 
 import type { CanonicalValue } from "../../core/canonical.js";
+import type { Applied } from "../case-result.js";
 import type { Sample } from "../claims/totals.js";
 import type { BlockHeader, Correction, Origin, Totals, TwinLeaves } from "../result.js";
 import type { CheckedSeries, Gap } from "../series/result.js";
@@ -40,23 +41,30 @@ export interface CheckedExcursion {
   /** Those before them; null unless the excursions differ. */
   readonly recorded: Figures | null;
   readonly states: readonly TwinLeaves[];
-  /** The number of disclosed operations. */
-  readonly operations: number;
+  /** The disclosed ones. */
+  readonly operations: readonly Applied[];
+  /** The number of the twin's updates that have a receipt. */
+  readonly updates: number;
   /** The other subjects that the receipts name, ascending. */
   readonly others: readonly string[];
   /** How many blocks follow `header` in the signed head. */
   readonly laterBlocks: bigint;
 }
 
+/** The block from which a record is shown to have been on the ledger. */
+export type Since = Pick<Origin, "height" | "blockTimeUs">;
+
 /** The clause's place on the ledger. */
 export interface Terms {
   readonly added: Origin;
   readonly latest: bigint;
   readonly withdrawn: bigint;
-  /** Whether the file proves that it bound the twin at the first excursion. */
-  readonly wasInForce: boolean;
+  /** Since when it bound the twin; null unless it is proven to at the first excursion. */
+  readonly bound: Since | null;
   /** The proven values that it reads, by path. */
   readonly properties: ReadonlyMap<string, CanonicalValue>;
+  /** The transactions that set them. */
+  readonly written: ReadonlyMap<string, Origin>;
 }
 
 /** All samples of a series in a period, unless it has `gaps`. */
@@ -95,6 +103,10 @@ export interface Leg {
   readonly kind: CustodyEntry["kind"] | "owner";
   /** Empty for the first owner. */
   readonly giver: string;
+  /** Whether it ends with a take-over, which its custodian did not sign. */
+  readonly isTaken: boolean;
+  /** False for an owner if the file could hide a sale and a sale back. */
+  readonly isProven: boolean;
 }
 
 /** A stretch in which the condition held. */
@@ -108,9 +120,8 @@ export interface Episode {
   peak: number | null;
   /** The times without readings within it. */
   readonly gaps: [fromUs: bigint, toUs: bigint][];
-  /** Whether it may have begun before what the file shows, or gone on after that. */
+  /** Whether it may have begun before what the file shows. */
   isCutBefore: boolean;
-  isCutAfter: boolean;
 }
 
 /** The part of an episode in one leg. `gapUs` of it lie in the episode's gaps. */
