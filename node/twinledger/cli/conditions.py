@@ -74,6 +74,8 @@ def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["R
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
         offered, warnings = mirror.ask(offered_alarms.of_approval, number)
+    if not offered:
+        warnings = [f"Your mirror does not show approval {number}, so its alarms were not read."]
     warn(Finding("NOT_CHECKED", each) for each in warnings)
     return [alarm for each in offered for alarm, _ in each.alarms]
 

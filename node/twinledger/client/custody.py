@@ -147,7 +147,8 @@ class CustodyChanges:
 
         if signers:
             text = f"{receiver} takes {twin_id} at once, and is not shown its open alarms."
-            warn([Finding("NOT_CHECKED", f"{text} Look at them first.", twin=twin_id)])
+            text += " Without its key, it gets an offer that shows them."
+            warn([Finding("NOT_CHECKED", text, twin=twin_id)])
         if photo is not None and not dry_run:
             await send(dry_run=True)  # a hand-over that cannot take place leaves no file
             await _attach(writer, changes[0], custody, Path(photo), seconds)

@@ -759,7 +759,7 @@ class TwinCondition(google.protobuf.message.Message):
     looked for. Else 0.
     """
     has_mirror_alarms: builtins.bool
-    """Whether a rule can open alarms on it that only a mirror knows, as on a private series."""
+    """Whether it may have alarms that only a mirror knows, as on private, late or missing readings."""
     stays_with: builtins.str
     """For a sale: the member that keeps the thing, if that is not the buyer."""
     @property

@@ -133,11 +133,18 @@ def test_a_buyer_learns_that_the_thing_stays_with_a_carrier_or_its_seller(site, 
     assert (holder(site, box), holder(site, kept)) == ("polar", "maker")
 
 
-@pytest.mark.parametrize(("order", "is_unsure"), [((0, 1), False), ((1, 0), True)])
-def test_a_receiver_learns_that_the_ledger_may_have_missed_an_alarm(site, box, order, is_unsure):
+@pytest.mark.parametrize(
+    ("order", "value", "is_unsure"),
+    [((0, 1), 5.0, False), ((1, 0), 5.0, True), ((0, 1), None, True)],
+)
+def test_a_receiver_learns_if_the_ledger_may_have_missed_an_alarm(
+    site, box, order, value, is_unsure
+):
     rule = f'rule {box} for twin "{box}" when telemetry.heat > 8 for 30m then raise warm'
     site.client().rules.add(rule, accept=True)
-    trip = [(site.now - timedelta(minutes=90 - 10 * it), 5.0) for it in range(6)]
+    trip = [
+        (site.now - timedelta(minutes=90 - 10 * it), value if it == 1 else 5.0) for it in range(6)
+    ]
     for half in order:
         site.client().twins.record(box, {"heat": trip[3 * half : 3 * half + 3]})
     (condition,) = look(site, POLAR, offer(site, DOCK, box, "polar")).conditions

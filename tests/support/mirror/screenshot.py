@@ -21,6 +21,7 @@ HEIGHTS: dict[str, int] = {
     "parts": 1060,
     "patient": 840,
     "building": 1056,
+    "coldchain": 1100,
 }
 """The height in pixels of each picture, so that it ends below the card that tells the story."""
 

@@ -9,7 +9,7 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client import operations
 from twinledger.client.approvals.adapter import asking
 from twinledger.client.approvals.asker import Asker
-from twinledger.client.approvals.conditions import check_seen, require_offered
+from twinledger.client.approvals.conditions import check_seen, require_conditions
 from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected, rejected
@@ -184,7 +184,7 @@ class Approvals:
         _require_executable(approval, preview)
         warn(kept := await kept_policy_warnings(self._session, approval.operations))
         member = member_of(self._writer.sender.signer().identity)
-        require_offered(approval.operations, preview.conditions, member)
+        require_conditions(approval.operations, preview.conditions, member)
         warn(check_seen(approval.operations, preview.conditions, member, seen))
         sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
         warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)

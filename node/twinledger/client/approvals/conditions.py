@@ -31,9 +31,9 @@ def limit_sentences(conditions: Sequence[TwinCondition]) -> Iterator[str]:
         )
     if unseen := [each for each in conditions if each.has_mirror_alarms]:
         yield (
-            f"The ledger cannot check all readings of {_twins(unseen)}: some are private, late or"
-            " added up. Only their readers' mirrors have all alarms, so ask the giver and the owner"
-            " of that time."
+            f"The ledger may have missed alarms of {_twins(unseen)}, as on private or late"
+            " readings. A mirror has those of the readings that you may read. For others, ask the"
+            " giver and the owner of that time."
         )
     for each in conditions:
         if each.parts_left:
@@ -47,7 +47,7 @@ def _twins(conditions: Sequence[TwinCondition]) -> str:
     return listing([first, plural(others, "other twin")]) if others else first
 
 
-def require_offered(
+def require_conditions(
     operations: Sequence[Operation], conditions: Sequence[TwinCondition], member: str
 ) -> None:
     """Refuses to take a twin whose condition is not shown, as before its custodian has signed."""

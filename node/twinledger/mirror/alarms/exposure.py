@@ -338,13 +338,7 @@ def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
     if it.state != State.HELD:
         return Spell(start_us, _end(end_us), not_checked=it.reason)
     if it.end_us == subject.cut_us:
-        tail_us = it.counted_us - it.moment_us
-        gaps, gap_us = (
-            (it.gaps - 1, it.gap_us - tail_us) if tail_us > GAP_US else (it.gaps, it.gap_us)
-        )
-        it = it._replace(
-            held_us=it.held_us - tail_us, counted_us=it.moment_us, gaps=gaps, gap_us=gap_us
-        )
+        it = it.up_to_last_reading()
     if (clear.from_us and it.start_us <= clear.from_us) or (
         clear.to_us < END_US and clear.to_us <= it.to_us
     ):

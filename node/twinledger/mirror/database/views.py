@@ -133,11 +133,20 @@ VIEWS: Final = {
         reason, retired AS twin_retired
         FROM alarms a JOIN twins t ON t.twin_id = a.twin_id
         LEFT JOIN alarm_closings c ON c.twin_id = a.twin_id AND c.version = a.closed_version""",
+    # No reading ends an episode at its twin's retirement or its rule's end: that tail is left out.
     "v_episodes": """twin_id, rule, rule_version, state, reason, TIME(start_us) AS start_time,
-        TIME(end_us) AS end_time, start_us, end_us, held_us / 6e7 AS minutes, peak, unit,
-        TIME(peak_us) AS peak_time, gaps, gap_us / 6e7 AS gap_minutes, confirmed, lasted,
-        backlog = '' AS up_to_date
-        FROM episodes JOIN episode_tracks USING (twin_id, rule) WHERE NOT as_recorded""",
+        TIME(end_us) AS end_time, start_us, end_us, (held_us - tail_us) / 6e7 AS minutes, peak,
+        unit, TIME(peak_us) AS peak_time, gaps - CASE WHEN tail_us > 900000000 THEN 1 ELSE 0 END
+            AS gaps,
+        (gap_us - CASE WHEN tail_us > 900000000 THEN tail_us ELSE 0 END) / 6e7 AS gap_minutes,
+        confirmed, lasted, backlog = '' AS up_to_date
+        FROM (SELECT e.*, t.rule_version, t.unit, t.backlog,
+            CASE WHEN e.state = 'held' AND e.readings > 0 AND e.end_us IN (
+                (SELECT time_us FROM blocks WHERE height = nullif(t.until_height, 0)),
+                (SELECT max(block_time_us) FROM changes c
+                    WHERE c.twin_id = e.twin_id AND c.key = 'retired' AND c.text = 'true'))
+            THEN e.counted_us - e.moment_us ELSE 0 END AS tail_us
+            FROM episodes e JOIN episode_tracks t USING (twin_id, rule) WHERE NOT as_recorded) e""",
     "v_alarm_states": """alarm_id, twin_id, name, rule, version, kind, state, verdict, firings,
         TIME(time_us) AS time, holds, TIME(start_us) AS start_time, TIME(end_us) AS end_time,
         held_us / 6e7 AS minutes, peak, unit, gaps, confirmed,

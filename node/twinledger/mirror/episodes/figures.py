@@ -9,7 +9,7 @@ from twinledger.mirror.episodes import corrections, lookups
 from twinledger.mirror.episodes.alarm_rows import MAIN_FIGURES, Alarm, AlarmState, AlarmTable
 from twinledger.mirror.episodes.matches import Matching
 from twinledger.mirror.episodes.past import CUT, Past
-from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, hull, within
+from twinledger.mirror.episodes.pieces import END_US, Episode, hull, within
 from twinledger.mirror.episodes.removals import Removal
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.splices import Layer
@@ -190,10 +190,7 @@ def _as_read(track: Track, it: Episode | None) -> Episode | None:
         return it
     if it.reason != CUT and it.end_us != track.inputs.end_us:
         return it
-    tail_us = it.counted_us - it.moment_us
-    if it.gaps and GAP_US < tail_us <= it.gap_us:
-        it = it._replace(gaps=it.gaps - 1, gap_us=it.gap_us - tail_us)
-    return it._replace(held_us=it.held_us - tail_us, counted_us=it.moment_us)
+    return it.up_to_last_reading()
 
 
 def _holds(layer: Layer, episode: Episode | None) -> bool | None:

@@ -175,6 +175,13 @@ class Episode(NamedTuple):
         """The first block of its ends and its peak, which one late sample cannot move; or 0."""
         return min(filter(None, (self.first_height, self.peak_height, self.last_height)), default=0)
 
+    def up_to_last_reading(self) -> "Episode":
+        """Returns it without the time from its last reading until it was cut off."""
+        it, tail_us = self, self.counted_us - self.moment_us
+        if it.gaps and GAP_US < tail_us <= it.gap_us:
+            it = it._replace(gaps=it.gaps - 1, gap_us=it.gap_us - tail_us)
+        return it._replace(held_us=it.held_us - tail_us, counted_us=it.moment_us)
+
     def overlaps(self, from_us: int, to_us: int) -> bool:
         """Returns whether it has a part of a period."""
         return self.start_us < to_us and from_us < self.to_us

@@ -145,7 +145,8 @@ def _is_for_people(change: Change, stored: Mark) -> bool:
     row = change.row
     if change.turn is Turn.UNFOUNDED:
         return row.opened_sequence <= stored.sequence
-    is_void = row.verdict == Verdict.UNFOUNDED or row.state == AlarmState.MERGED
+    is_dismissed = row.verdict == Verdict.UNFOUNDED and row.state != AlarmState.OPEN
+    is_void = is_dismissed or row.state == AlarmState.MERGED
     return change.turn in _HEADINGS and not is_void
 
 

@@ -1678,7 +1678,7 @@ type TwinCondition struct {
 	// If its history was pruned or is too long to search: the block time before which alarms were not
 	// looked for. Else 0.
 	UncheckedBeforeUs int64 `protobuf:"varint,6,opt,name=unchecked_before_us,json=uncheckedBeforeUs,proto3" json:"unchecked_before_us,omitempty"`
-	// Whether a rule can open alarms on it that only a mirror knows, as on a private series.
+	// Whether it may have alarms that only a mirror knows, as on private, late or missing readings.
 	HasMirrorAlarms bool `protobuf:"varint,7,opt,name=has_mirror_alarms,json=hasMirrorAlarms,proto3" json:"has_mirror_alarms,omitempty"`
 	// The parts that it contains and that would stay with the giver.
 	PartsLeft []string `protobuf:"bytes,8,rep,name=parts_left,json=partsLeft,proto3" json:"parts_left,omitempty"`

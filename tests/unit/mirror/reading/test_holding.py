@@ -126,11 +126,21 @@ def test_the_time_after_a_last_warm_reading_counts_for_nobody_when_the_rule_ends
     assert (answer.gap_us, answer.unconfirmed_us > 0) == (0, True)
     spells = public.query(exposure.episodes, "utility/rule", "box").items
     assert [it.held_us for it in spells if not it.not_checked] == [15 * MINUTE_US]
+    assert public.rows(recipes()[1]) == [("utility", 15)]
+    assert public.rows("SELECT gaps, gap_minutes FROM v_episodes") == [(0, 0)]
 
 
-@pytest.mark.parametrize(("line", "state"), [("", "unfounded"), ("protects alarms", "open")])
-def test_a_late_cold_sample_dismisses_no_alarm_that_a_contract_protects(public, line, state):
-    public.adopt(f"ends only with utility {line} when telemetry.heat > 8 for 30m then raise warm")
+@pytest.mark.parametrize(
+    ("line", "length", "state"),
+    [
+        ("", "35m", "unfounded"),
+        ("protects alarms", "35m", "open"),
+        ("protects alarms", "35m in total", "open"),
+    ],
+)
+def test_a_late_cold_sample_dismisses_no_protected_alarm(public, line, length, state):
+    when = f"when telemetry.heat > 8 for {length} then raise warm"
+    public.adopt(f"ends only with utility {line} {when}")
     public.hand(30)
     public.send([(0, 4.0), (10, 9.0), (25, 10.0), (45, 12.0), (50, 4.0)])
     public.settle()

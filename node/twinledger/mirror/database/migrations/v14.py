@@ -1,4 +1,7 @@
-"""Version 14: custody, and the periods of each custodian and owner."""
+"""Version 14: custody, and the periods of each custodian and owner.
+
+An episode's minutes end at its last reading if a retirement or the rule's end has cut it off.
+"""
 # ruff: noqa: S608 - only constants of this module become part of a statement
 
 from typing import Final
@@ -72,6 +75,20 @@ _VIEWS: Final = {
             WINDOW later AS (PARTITION BY twin_id ORDER BY number)) l) legs""",
 }
 
+_EPISODES: Final = """twin_id, rule, rule_version, state, reason, TIME(start_us) AS start_time,
+        TIME(end_us) AS end_time, start_us, end_us, (held_us - tail_us) / 6e7 AS minutes, peak,
+        unit, TIME(peak_us) AS peak_time, gaps - CASE WHEN tail_us > 900000000 THEN 1 ELSE 0 END
+            AS gaps,
+        (gap_us - CASE WHEN tail_us > 900000000 THEN tail_us ELSE 0 END) / 6e7 AS gap_minutes,
+        confirmed, lasted, backlog = '' AS up_to_date
+        FROM (SELECT e.*, t.rule_version, t.unit, t.backlog,
+            CASE WHEN e.state = 'held' AND e.readings > 0 AND e.end_us IN (
+                (SELECT time_us FROM blocks WHERE height = nullif(t.until_height, 0)),
+                (SELECT max(block_time_us) FROM changes c
+                    WHERE c.twin_id = e.twin_id AND c.key = 'retired' AND c.text = 'true'))
+            THEN e.counted_us - e.moment_us ELSE 0 END AS tail_us
+            FROM episodes e JOIN episode_tracks t USING (twin_id, rule) WHERE NOT as_recorded) e"""
+
 
 def migrate(connection: Connection) -> None:
     """Adds them, or raises DATABASE_MIGRATION_BLOCKED."""
@@ -83,5 +100,6 @@ def migrate(connection: Connection) -> None:
         filling.from_records(connection, table, [prefix])
     for name, query in _VIEWS.items():
         replace_view(connection, name, query)
+    replace_view(connection, "v_episodes", _EPISODES)
     sources = dict.fromkeys([*_TABLES, *_VIEWS], ("changes", "twins"))
     additions.inherit_rights(connection, sources | {"approval_hand_overs": ("approvals",)})

@@ -153,6 +153,8 @@ class _Alarms:
         for batch in reversed(operation.record.batches):
             if batch.series in self.timed:
                 self.may_lack_some |= batch.times_us[-1] >= self.timed[batch.series]
+                # A null ends the ledger's run, but not a mirror's episode.
+                self.may_lack_some |= any(each.HasField("null_value") for each in batch.values)
                 self.timed[batch.series] = min(self.timed[batch.series], batch.times_us[0])
 
     def add(self, update: TwinUpdate) -> None:

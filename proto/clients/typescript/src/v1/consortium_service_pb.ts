@@ -998,7 +998,7 @@ export type TwinCondition = Message<"twinledger.v1.TwinCondition"> & {
   uncheckedBeforeUs: bigint;
 
   /**
-   * Whether a rule can open alarms on it that only a mirror knows, as on a private series.
+   * Whether it may have alarms that only a mirror knows, as on private, late or missing readings.
    *
    * @generated from field: bool has_mirror_alarms = 7;
    */
