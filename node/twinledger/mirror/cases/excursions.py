@@ -3,12 +3,13 @@
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, select
 
 from twinledger.client import Proof
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.mirror.cases import readable
@@ -25,11 +26,13 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.old_samples import Need
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.custody import ENTRIES_MAX
-from twinledger.proofs.claims import ExcursionClaim, StatedEpisode
+from twinledger.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
 from twinledger.proofs.clauses import Clause
 from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
+from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
 from twinledger.proofs.series.scope import Scope as Hours
 from twinledger.twins.custody import custody_key, entry_key
+from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.rules.binding import followed_key
 from twinledger.twins.rules.deciding import leaf_keys
 from twinledger.twins.rules.records import (
@@ -44,6 +47,8 @@ from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 
 _RECORDINGS_MAX: Final = 6
 """Each costs a state, so of more only those at the excursion's ends get their authors."""
+_ENDINGS_MAX: Final = 4
+"""So many more episodes get the authors of their ends, if those are others or came late."""
 _SALES_MAX: Final = 40
 _UPDATES_MAX: Final = 30
 """Of so many updates a file has the receipts, to prove that none is a further sale."""
@@ -109,6 +114,11 @@ class _Building:
         episodes = (it for layer in reversed(self._layers) for it in layer.episodes)
         starts_us = [it.start_us for it in episodes if it.held_us >= duration_us]
         return max([*starts_us, *self._times_us(), self._period[0]][0], self._period[0])
+
+    @property
+    def _lost_us(self) -> set[int]:
+        """The times at which an episode only seems to end, because the readings are others'."""
+        return {each[0] for it in self._found.inputs.sources for each in it.lost}
 
     def _times_us(self) -> list[int]:
         return [us for us in self._layers[0].times_us if us >= self._period[0]]
@@ -208,6 +218,16 @@ class _Building:
         bindings, start_us = proof.series.record.bindings if proof.series else (), self._start_us
         own = [it.begun for it in bindings if it.from_us <= start_us <= it.to_us]
         self._first_heights += sorted(own)[:1]
+        for number in claim.withheld if isinstance(claim, SeriesClaim) else ():
+            self._add_empty_overhang(bindings[number])
+
+    def _add_empty_overhang(self, binding: SeriesBinding) -> None:
+        """Proves that other readers got no sample from after their period, if that is so."""
+        if keys := overhang_keys(binding, self._period):
+            state = self._prover.builder.chain.state
+            if all(is_younger(state(key, self._scope.newest).value, binding) for key in keys):
+                with suppress_codes(Code.ACCESS_DENIED):
+                    self._draft.insist(self._draft.values(self._scope.newest, keys))
 
     def _add_recordings(self) -> None:
         """Proves who recorded some readings, and when, without the readings that came along."""
@@ -218,7 +238,7 @@ class _Building:
             episodes = self._layers[1].episodes or self._layers[0].episodes
             times_us = [us for it in episodes[:1] for us in (it.peak_us or start_us, it.counted_us)]
             own = filter(None, (hours.get(us - us % HOUR_US) for us in (start_us, *times_us)))
-            versions = {min(versions), *(it.first_version for it in own)}
+            versions = {min(versions), *(it.first_version for it in own), *self._endings()}
         for version in sorted(versions):
             if (update := self._update(version)) is None:
                 continue
@@ -226,6 +246,28 @@ class _Building:
                 self._first_heights.append(update.height)
             if (piece := self._receipt(update)) and self._draft.add(piece, _RECEIPT_BYTES_MAX):
                 self._add_state(update.height, SERIES_PREFIX + self._series)
+
+    def _endings(self) -> list[int]:
+        """Returns the versions by which a verifier compares the authors of a start and an end."""
+        hours, update = self._hours, readable.updates(self._view, self._id).c
+        firsts = [it.first_version for it in hours.values()]
+        versions = {*firsts, *(it.last_version for it in hours.values())}
+        query = select(update.version, update.authors).where(update.version.in_(versions))
+        authors, times_us = dict(self._view.rows(query)), [us for us, _ in self._readings]
+        newest_us = accumulate(times_us, max)
+        unordered = {us for us, it in zip(times_us, newest_us, strict=True) if us < it}
+        least = dict(zip(reversed(hours), accumulate(reversed(firsts), min), strict=True))
+        pairs: dict[tuple[int, int], bool] = {}
+        for it in self._layers[0].episodes:
+            start_us, end_us = (us - us % HOUR_US for us in (it.start_us, it.to_us))
+            if start_us in hours and end_us in hours:
+                pair = first, last = hours[start_us].first_version, hours[end_us].last_version
+                is_other = authors.get(first) != authors.get(last)
+                is_late = it.to_us in unordered or last > least.get(end_us + HOUR_US, last)
+                if is_other or is_late:
+                    pairs[pair] = is_other
+        chosen = sorted(pairs, key=lambda it: not pairs[it])[:_ENDINGS_MAX]
+        return [version for pair in chosen for version in pair]
 
     # Who had the twin.
 
@@ -327,7 +369,8 @@ class _Building:
         figures, times_us = proof.proven.claim.facts["figures"], self._times_us()
         ends_us = {it["end_us"] for it in (*figures["excursions"], *figures["shorter"])} - {None}
         found_us = {it.end_us for it in self._layers[0].episodes if it.to_us < self._period[1]}
-        is_same = not proof.proven.is_complete or ends_us == found_us - {*times_us[:1]}
+        found_us -= {*times_us[:1], *self._lost_us}
+        is_same = not proof.proven.is_complete or ends_us == found_us
         return proof if is_same else None
 
     def _last_height_of(self, key: str) -> int:
@@ -347,6 +390,7 @@ class _Building:
         for as_recorded, layer in zip((False, True), self._layers, strict=True):
             for it in layer.episodes:
                 start_us, is_open = max(it.start_us, from_us), it.to_us >= to_us
+                is_open = is_open or it.to_us in self._lost_us
                 until_us = max(min(it.moment_us, to_us), start_us) if is_open else it.counted_us
                 stated.append(StatedEpisode(start_us, until_us, is_open, it.peak, as_recorded))
         if not stated:

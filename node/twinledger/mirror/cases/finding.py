@@ -4,11 +4,14 @@ The mirror's alarms only say where to look. The episodes are scanned anew from t
 period is right even while the mirror is still checking them.
 """
 
+import shlex
+from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import product
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.untrusted import excerpt
@@ -41,6 +44,8 @@ _MARGIN_US: Final = 30 * MINUTE_US
 _WIDER_HOURS: Final = (1, 2, 3, 4, 6, 12, 24)
 """By how much an end of a period may move, so that it cuts no episode."""
 _ALARMS_MAX: Final = 100
+_LEGS_MAX: Final = 16
+"""Of so many of its newest legs the readings are searched, for a reader who lacks others."""
 
 
 class Scanned(NamedTuple):
@@ -209,20 +214,66 @@ def _around_excursions(
 ) -> tuple[int, int]:
     """Returns a period with the excursions, and with the last good reading before them."""
     from_us, to_us = max(scope.from_us, 0), min(scope.to_us, END_US)
+    periods = {(from_us, to_us)}
     if alarms:
-        from_us = max(from_us, since_us - _REACH_US, min(it.span[0] for it in alarms) - HOUR_US)
-        to_us = min(to_us, max(it.span[1] for it in alarms) + HOUR_US)
-    condition, ends_us = inputs.condition, list[int]()
-    for as_recorded in (False, True):
-        episodes, times_us = scan(scope.view, inputs, from_us, to_us, as_recorded=as_recorded)
-        if own := [it for it in episodes if it.lasted or it.end_us is None or condition.in_total]:
+        first_us = max(from_us, since_us - _REACH_US, min(it.span[0] for it in alarms) - HOUR_US)
+        periods = {(first_us, min(to_us, max(it.span[1] for it in alarms) + HOUR_US))}
+    periods |= {*_own_legs(inputs, max(from_us, since_us), to_us)}
+    ends_us = list[int]()
+    for period, as_recorded in product(sorted(periods), (False, True)):
+        episodes, times_us = scan(scope.view, inputs, *period, as_recorded=as_recorded)
+        if own := [it for it in episodes if _may_count(inputs, it, times_us)]:
             start_us = own[0].start_us
             earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
             ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]
     if not ends_us:
-        detail = f"the readings of {scope.twin_id} have no alarm {excerpt(scope.request.alarm)}"
-        advice = "To prove that a period had none, name its beginning and its end."
-        if any(it.bound for it in inputs.sources):
-            detail += ", as far as you may read the private ones and this mirror has them yet"
-        raise LedgerError(Code.BAD_REQUEST, detail, next_step=advice)
+        raise _no_excursion(scope, inputs, alarms)
     return min(ends_us), max(ends_us)
+
+
+def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, int]]:
+    """Yields the periods of a reader who lacks others: it sees no alarm that reaches into those.
+
+    The last day of each comes again, because a scan ends after the readings of one file.
+    """
+    for bound in (it.bound for it in inputs.sources if it.bound and it.bound.hidden):
+        own = sorted(
+            (bound.bindings[it].from_us, bound.bindings[it].to_us) for it in bound.readable
+        )
+        for start_us, end_us in own[-_LEGS_MAX:]:
+            # Beyond its end, so that an episode ends with the leg.
+            last_us = min(end_us + 1, to_us)
+            starts_us = (max(it, from_us) for it in (start_us, max(start_us, end_us - DAY_US)))
+            yield from ((it, last_us) for it in starts_us if it < last_us)
+
+
+def _may_count(inputs: Inputs, it: Episode, times_us: list[int]) -> bool:
+    """As for a verifier, that includes any episode that may go on in the readings of others."""
+    if it.lasted or it.end_us is None or inputs.condition.in_total:
+        return True
+    previous_us = times_us[at - 1] if (at := bisect_left(times_us, it.start_us)) else -1
+    lost = (each for source in inputs.sources for each in source.lost)
+    return any(start == it.end_us or previous_us < end <= it.start_us for start, end, _ in lost)
+
+
+def _no_excursion(scope: Scope, inputs: Inputs, alarms: list[_Alarm]) -> LedgerError:
+    twin_id, alarm = scope.twin_id, excerpt(scope.request.alarm)
+    detail = f"the readings of {twin_id} have no alarm {alarm}"
+    advice = "To prove that a period had none, name its beginning and its end."
+    if any(it.bound for it in inputs.sources):
+        detail += ", as far as you may read the private ones and this mirror has them yet"
+    if alarms:
+        time_us = max(it.time_us for it in alarms)
+        day_us = time_us - time_us % DAY_US
+        start, end = (Timestamp(it).isoformat()[:10] for it in (day_us, day_us + DAY_US))
+        detail += (
+            f", though one was raised for {moment(time_us)}. The ledger judges readings when they"
+            " are recorded, so a limit may have changed since they were taken, or they came out of"
+            " order"
+        )
+        period = f"twinledger twin evidence {shlex.quote(twin_id)} --from {start}T00:00Z"
+        advice = (
+            f"`{period}` shows the alarm and the changes of the limit. Add `--to {end}T00:00Z"
+            f" --alarm {shlex.quote(scope.request.alarm)}` to prove that day's readings."
+        )
+    return LedgerError(Code.BAD_REQUEST, detail, next_step=advice)

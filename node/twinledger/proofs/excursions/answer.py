@@ -13,7 +13,8 @@ from typing import Final
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import member_of
 from twinledger.proofs.clauses import SERIES
-from twinledger.proofs.excursions.episodes import GAP_US, Share, leg_at
+from twinledger.proofs.excursions.endings import doubtful_endings
+from twinledger.proofs.excursions.episodes import GAP_US, Share, leg_at, shares_of, worst
 from twinledger.proofs.excursions.legs import OWNER, Leg
 from twinledger.proofs.excursions.result import Excursion, Figures
 from twinledger.proofs.wording.clauses import minutes, path_text
@@ -72,15 +73,16 @@ def _sentences(it: Excursion, length: int) -> Iterator[str]:
     else:
         yield _extent(it, figures, length)
         yield from _custodians(figures, length)
+        yield from _worse_spell(it, figures, length)
     if it.recorded:
         yield _correction(it, length)
 
 
 def _no_excursion(it: Excursion) -> str:
     """The value that holds at the period's beginning is not in the file, so it claims less."""
-    claim, times_us = it.claim, it.times_us
-    from_us = times_us[0] if times_us else claim.from_us
-    period = f"from {_dated(from_us)} to {_dated(claim.to_us)} UTC"
+    readings, times_us = it.readings, it.times_us
+    from_us = times_us[0] if times_us else readings.from_us
+    period = f"from {_dated(from_us)} to {_dated(readings.to_us)} UTC"
     if it.judge and not times_us:
         return f"The file has NO reading of {_subject(it)} {period}."
     count = plural(len(it.readings.current), "reading")
@@ -126,6 +128,22 @@ def _custodians(figures: Figures, length: int) -> Iterator[str]:
         yield f"{_totals(figures, 2 if length == _TERSE else 3)}."
 
 
+def _worse_spell(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
+    """The chart would otherwise reach beyond the peak, with no word about it."""
+    peak = worst(it.judge, [figures.peak, *(each.peak for each in figures.shorter)])
+    if it.judge is None or peak == figures.peak:
+        return
+    spell = next(each for each in figures.shorter if each.peak == peak)
+    holders = dict.fromkeys(name(each.leg.custodian) for each in shares_of(spell, it.legs))
+    who, count = some([*holders], 2), len(figures.shorter)
+    if length == _TERSE:
+        yield f"Briefly {value(peak)}."
+    elif count == 1:
+        yield f"Also 1 shorter spell with {who}, peak {value(peak)}."
+    else:
+        yield f"Also {count:,} shorter spells, peak {value(peak)} with {who}."
+
+
 def _holder(leg: Leg) -> str:
     return name(leg.custodian) + " (the owner)" * (leg.kind == OWNER)
 
@@ -153,6 +171,10 @@ def _correction(it: Excursion, length: int) -> str:
     count = plural(sum(len(each.changes) for each in corrections), "reading")
     if it.leading is current:
         return f"That is only since {who} CORRECTED {count}." if length != _TERSE else "CORRECTED."
+    is_same = current.excursions and current.by_custodian == it.leading.by_custodian
+    if is_same and current.peak not in (None, it.leading.peak):
+        peak = f"the peak to {value(current.peak)}"
+        return f"CORRECTED: {peak}." if length == _TERSE else f"{who} CORRECTED {peak}."
     if length == _TERSE:
         return f"CORRECTED to {minutes(current.held_us)}."
     peak = _peak(current) if length == _FULL else ""
@@ -164,6 +186,7 @@ def _warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Yields only what could change who is named, or for how long."""
     yield from _custody_warnings(it, is_terse)
     yield from _reading_warnings(it, is_terse)
+    yield from _ending_warning(it, is_terse)
     yield from _clause_warnings(it, is_terse)
 
 
@@ -193,10 +216,29 @@ def _reading_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
             yield f"The last good reading was{when} with {name(before.custodian)}."
     if gap_us := sum(each.gap_us for each in figures.shares) if excursions else _unread_us(it):
         yield f"No readings for {minutes(gap_us)}{'' if is_terse else ' of it'}."
-    if not excursions and times_us and times_us[0] > it.claim.from_us:
-        yield f"NOT shown: the {minutes(times_us[0] - it.claim.from_us)} before the first reading."
-    if it.readings.gaps:
+    if not excursions and times_us and times_us[0] > (from_us := it.readings.from_us):
+        yield f"NOT shown: the {minutes(times_us[0] - from_us)} before the first reading."
+    if not it.readings.is_only_withheld:
         yield "Readings are MISSING." if is_terse else "Private readings are MISSING or disputed."
+    elif it.readings.gaps:
+        yield f"{'Other readings' if is_terse else 'Readings for other companies'} may exist."
+
+
+def _ending_warning(it: Excursion, is_terse: bool) -> Iterator[str]:
+    """Names the first, and prefers one whose author is proven."""
+    episodes = [*it.current.excursions, *it.current.shorter] if it.judge else []
+    endings = sorted(doubtful_endings(it.readings, episodes), key=lambda each: not each.authors)
+    for time_us, authors, is_exact in endings[:1]:
+        when, who = _time(time_us, episodes[0].start_us), some([*map(name, authors)], 1)
+        if not authors:
+            late = f"Readings around {when} were ADDED LATER"
+            yield "Readings ADDED LATER." if is_terse else f"{late}, author not shown."
+        elif is_terse:
+            yield f"{who} ADDED readings."
+        elif is_exact:
+            yield f"The good reading at {when} is by ANOTHER author: {who}."
+        else:
+            yield f"Some readings around {when} are by ANOTHER author: {who}."
 
 
 def _clause_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
@@ -224,9 +266,17 @@ def _clause_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
 
 
 def _unread_us(it: Excursion) -> int:
-    """Returns the length of the period's gaps, in which an excursion would have gone unseen."""
-    ends_us = pairwise([*it.times_us, it.claim.to_us])
-    return sum(end - start for start, end in ends_us if end - start > GAP_US)
+    """Returns the length of the period's gaps, in which an excursion would have gone unseen.
+
+    The periods of other readers do not count.
+    """
+    others = it.readings.withheld
+    lengths_us = (
+        end - start - sum(max(min(end, at.to_us) - max(start, at.from_us), 0) for at in others)
+        for start, end in pairwise([*it.times_us, it.readings.to_us])
+        if end - start > GAP_US
+    )
+    return sum(each for each in lengths_us if each > GAP_US)
 
 
 def _clock(time_us: int) -> str:

@@ -7,6 +7,7 @@ touches the period's edge, and whether the version is shown to have bound the tw
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
 
@@ -50,7 +51,8 @@ _WORDS_ONLY: Final = (GapKind.REFUSED, GapKind.DISPUTED)
 def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of an excursion."""
     it = read_excursion(claim, head)
-    private = series_limits(it.readings.private) if it.readings.private else ()
+    series = it.readings.private
+    private = series_limits(replace(series, gaps=(*it.readings.gaps,))) if series else ()
     later = head.height - it.records.last.header.height
     limits = dict.fromkeys((*sentences.limits(it, later), *private, TRUTH_NOT_PROVEN))
     summary = tuple(sentences.summary(it))

@@ -19,6 +19,12 @@ from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import ExcursionClaim, StateClaim
 from twinledger.proofs.clauses import SERIES
 from twinledger.proofs.excursions.records import Records
+from twinledger.proofs.excursions.withheld import (
+    overhang_keys,
+    own_gaps,
+    shown_period,
+    withheld_gaps,
+)
 from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.proofs.series.result import ProvenSeries
@@ -48,24 +54,35 @@ class Readings:
     """All samples of a series in a period, unless it has `gaps`.
 
     Attributes:
+        from_us: The file's, or later if the time until then has other readers.
+        to_us: The file's, or earlier likewise.
         current: As they are after all corrections.
         corrections: The public ones by hour and revision, then the private ones.
         hours: The totals of each hour with public samples.
         recordings: Those that the file proves, by the twin's version.
+        other_versions: The versions that a receipt shows to have recorded no sample.
         private: The private part.
+        gaps: Those of the private part. The file lists the public samples by themselves.
+        withheld: Those of them that are periods of other readers.
+        other_days: How many days of other readers have their record in the file.
     """
 
+    from_us: int
+    to_us: int
     current: list[Reading] = field(default_factory=list)
     corrections: list[Correction] = field(default_factory=list)
     hours: list[Totals] = field(default_factory=list)
     recordings: dict[int, Recording] = field(default_factory=dict)
+    other_versions: set[int] = field(default_factory=set)
     private: ProvenSeries | None = None
+    gaps: list[Gap] = field(default_factory=list)
+    withheld: tuple[Gap, ...] = ()
+    other_days: int = 0
 
     @property
-    def gaps(self) -> list[Gap]:
-        """The gaps of the private part. The file lists the public samples by themselves."""
-        gaps = self.private.gaps if self.private else ()
-        return [each for each in gaps if each.kind is not GapKind.PUBLIC]
+    def is_only_withheld(self) -> bool:
+        """Whether every gap only says that some time has other readers."""
+        return all(each.kind is GapKind.PRIVATE for each in self.gaps)
 
     def as_recorded(self) -> list[Reading]:
         """Returns the samples before all corrections, in no particular order."""
@@ -101,7 +118,7 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
         current = _decoded(claim)
         if not claim.series:
             require(not (current or claim.private or claim.public), "it has readings of no series")
-            return Readings()
+            return Readings(claim.from_us, claim.to_us)
         totals = _totals(claim, records)
         try:
             check_samples(totals, [us for us, _ in current], [it for _, it in current])
@@ -111,12 +128,28 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
             ) from None
         hours = [each for each in totals.periods if each.count or each.corrections]
         recordings = dict(_recordings(records, SERIES + claim.series))
-    readings = Readings(current, [*totals.corrections], hours, recordings)
+    readings = Readings(
+        claim.from_us, claim.to_us, current, [*totals.corrections], hours, recordings
+    )
+    readings.other_versions = {it.event.version for it in records.events} - {*recordings}
     if private := _private(claim, records, head):
         readings.private = private
         readings.current += [(each.time_us, each.value) for each in private.samples]
         readings.corrections += private.corrections
+        with errors_as(Code.PROOF_STATE):
+            _add_gaps(readings, private, claim, records)
     return readings
+
+
+def _add_gaps(it: Readings, private: ProvenSeries, claim: ExcursionClaim, records: Records) -> None:
+    withheld = [private.record.bindings[number] for number in claim.private[0].withheld]
+    whole, values = (claim.from_us, claim.to_us), records.last.values
+    keys = {key for each in withheld for key in overhang_keys(each, whole)}
+    days = {key: values.pop(key) for key in keys if key in values}
+    it.from_us, it.to_us = shown = shown_period(withheld, whole, [us for us, _ in it.current])
+    faults = [each for each in private.gaps if each.kind not in (GapKind.PUBLIC, GapKind.PRIVATE)]
+    it.gaps = sorted([*faults, *withheld_gaps(withheld, shown, days)], key=lambda at: at.from_us)
+    it.withheld, it.other_days = own_gaps(withheld, shown), len(days)
 
 
 def _decoded(claim: ExcursionClaim) -> list[Reading]:

@@ -144,6 +144,8 @@ class Excursion:
         facts = {
             "excursion": claim.id,
             **{it: getattr(claim, it) for it in ("alarm", "rule", "series", "from_us", "to_us")},
+            "shown_from_us": readings.from_us,
+            "shown_to_us": readings.to_us,
             "complete": self.judge is not None and not readings.gaps,
             "computed": self.judge is not None,
             "rule_in_force": self.terms.bound is not None,

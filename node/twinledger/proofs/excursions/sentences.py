@@ -63,7 +63,7 @@ def limits(it: Excursion, later_blocks: int) -> Iterator[str]:
     if it.judge is None:
         yield "The start, end, peak and minutes: this verifier cannot evaluate the clause."
     yield "Anything about other times or other rules: the sender chose the period and the clause."
-    if it.times_us and it.times_us[0] > it.claim.from_us:
+    if it.times_us and it.times_us[0] > it.readings.from_us:
         yield f"Which value held before the period's first reading, of {moment(it.times_us[0])}."
     header = it.records.last.header
     later = f" The ledger already had {plural(later_blocks, 'later block')}." * bool(later_blocks)
@@ -87,6 +87,11 @@ def disclosure(it: Excursion) -> Iterator[str]:
         yield f"{count} of {name(claim.series)} {_period(it)}, with the totals of those hours."
     if readings.private:
         yield disclosure_sentence(readings.private.to_json())
+    if readings.other_days:
+        yield (
+            f"For {plural(readings.other_days, 'day')} of other readers: how many recordings it"
+            " has, the blocks of the first and the last, and who sealed it. No reading of theirs."
+        )
     if readings.corrections:
         count = plural(len(readings.corrections), "correction")
         yield f"{count}, also by later owners, with authors, reasons, and old and new values."
@@ -117,7 +122,7 @@ def disclosure(it: Excursion) -> Iterator[str]:
 
 
 def _period(it: Excursion) -> str:
-    return f"from {moment(it.claim.from_us)} until before {moment(it.claim.to_us)}"
+    return f"from {moment(it.readings.from_us)} until before {moment(it.readings.to_us)}"
 
 
 def _clause(it: Excursion) -> Iterator[str]:
@@ -147,9 +152,13 @@ def _readings(it: Excursion) -> Iterator[str]:
     if not it.claim.series:
         return
     count = plural(len(readings.current), "reading")
-    which = f"{count}, but NOT all," if readings.gaps else f"every one of the {count}"
+    which = f"every one of the {count}"
+    if readings.gaps:
+        which = count if readings.is_only_withheld else f"{count}, but NOT all,"
     computed = " This verifier computed the figures from them." * (it.judge is not None)
     yield f"The file has {which} of {name(it.claim.series)} {_period(it)}.{computed}"
+    if (readings.from_us, readings.to_us) != (it.claim.from_us, it.claim.to_us):
+        yield "The rest of those hours is for other readers, and this file says nothing about it."
     yield from _devices(it)
     yield from (f"GAP: {each}" for each in readings.gaps[:_LISTED_MAX])
     if readings.private:

@@ -104,6 +104,59 @@ def test_it_has_only_the_hours_around_the_excursion_and_the_device(trips, answer
     assert not any(it in case.proof.raw for it in (b"price", encode(1.25)))
 
 
+@pytest.mark.parametrize("is_live", [False, True])
+def test_a_good_reading_that_another_author_inserted_is_named(trips, answer, monkeypatch, is_live):
+    box = trips.carried(f"inserted-{is_live:d}")
+    times_us = range(at("07:00"), at("14:00"), 5 * MINUTE_US)
+    samples = [(us, 12 if at("09:10") <= us < at("10:40") else 5) for us in times_us]
+    size = 6 if is_live else len(samples)
+    for first in range(0, len(samples), size):
+        trips.record(box, samples[first : first + size])
+    period = at("07:00"), at("14:00")
+    assert answer(trips.evidence(box, *period)).endswith("40 minutes.")
+    trips.run(op.put_rule(box, op.rule("member:polar", [Permission.WRITE], path="telemetry")))
+    trips.record(box, [(at("09:59"), 5)], by=admin("polar"))
+    assert "polar/admin" in (text := answer(trips.evidence(box, *period)))
+    assert re.search("reading at 09:59 is by ANOTHER author|ADDED readings", text)
+    monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
+    assert "ADDED LATER" in answer(trips.evidence(box, *period))
+
+
+def test_a_logger_that_sends_its_readings_out_of_order_casts_no_doubt(trips, answer):
+    box, times_us = trips.carried("backlog"), range(at("09:00"), at("12:00"), 5 * MINUTE_US)
+    samples = [(us, 12 if at("10:10") <= us < at("10:45") else 5) for us in times_us]
+    trips.record(box, samples[::2])
+    trips.record(box, samples[1::2])
+    assert answer(trips.evidence(box)).endswith("swift had it the whole time.")
+
+
+def test_a_shorter_spell_is_named_if_it_has_the_worst_value(trips, answer):
+    trips.log(trips.carried("spike"), ("10:40", "11:30"))
+    trips.record("spike", [(at("09:01"), 60)])
+    assert answer(trips.evidence("spike", at("08:00"), at("13:00"))).endswith(
+        "peak 14.2. swift had it the whole time. Also 1 shorter spell with polar, peak 60.0."
+    )
+
+
+def test_a_correction_that_changes_only_the_peak_says_so(trips, answer):
+    trips.log(trips.carried("lower"), ("09:40", "10:30"))
+    trips.correct("lower", {at("10:05"): 12.0})
+    assert answer(trips.evidence("lower")).endswith("utility CORRECTED the peak to 13.0.")
+
+
+def test_an_alarm_that_the_readings_lack_is_explained_with_what_to_type(tmp_path):
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        box = trips.box("box", "telemetry.temperature > reported.limit for 30m", limit=20)
+        from_us = trips.now_us + HOUR_US
+        trips.wait_until(from_us + 3 * HOUR_US)
+        trips.run(op.update_twin(box, set={"limit": 8}))
+        values = [5, 14, 14, 14, 14, 14, 5]
+        trips.record(box, [(from_us + n * 600_000_000, it) for n, it in enumerate(values)])
+        with pytest.raises(LedgerError, match="a limit may have changed") as caught:
+            trips.evidence(box)
+    assert "`twinledger twin evidence box --from 2026-11-22T00:00Z`" in caught.value.next_step
+
+
 def test_a_period_that_cuts_the_excursion_says_so(trips, cases, answer):
     late = answer(trips.evidence("goes-on", at("10:00"), at("12:00")))
     assert late.endswith(

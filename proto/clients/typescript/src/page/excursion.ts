@@ -16,6 +16,7 @@ const ms = (timeUs: bigint) => Number(timeUs / 1000n);
 
 export function tripOf(it: CheckedExcursion): Trip {
   const { judge, readings } = it;
+  const { fromUs, toUs } = readings;
   const figures = leading(it);
   const points = (samples: readonly Sample[]) =>
     samples
@@ -28,7 +29,7 @@ export function tripOf(it: CheckedExcursion): Trip {
   const endsMs = every
     .flatMap((each) => [ms(each.previousUs ?? each.startUs), ms(each.untilUs)])
     .sort(natural);
-  const [firstMs = ms(it.fromUs), lastMs = ms(it.toUs)] = [endsMs[0], endsMs.at(-1)];
+  const [firstMs = ms(fromUs), lastMs = ms(toUs)] = [endsMs[0], endsMs.at(-1)];
   const marginMs = Math.max(MARGIN_MS, (lastMs - firstMs) / 4);
   const legs = it.legs.map((leg, at) => {
     const heldUs = figures.shares.reduce(
@@ -43,8 +44,8 @@ export function tripOf(it: CheckedExcursion): Trip {
     };
   });
   return {
-    fromMs: Math.max(ms(it.fromUs), firstMs - marginMs),
-    toMs: Math.min(ms(it.toUs), lastMs + marginMs),
+    fromMs: Math.max(ms(fromUs), firstMs - marginMs),
+    toMs: Math.min(ms(toUs), lastMs + marginMs),
     readings: points(readings.current),
     asRecorded: readings.corrections.length ? points(readings.asRecorded) : [],
     limits: (judge?.limits ?? []).map((each) => [
@@ -53,6 +54,6 @@ export function tripOf(it: CheckedExcursion): Trip {
     ]),
     legs,
     excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
-    caption: `The sender chose the period: ${dated(it.fromUs)} to ${dated(it.toUs)} UTC. The ledger is shown as of ${dated(it.header.timeUs)}.`,
+    caption: `The sender chose the period: ${dated(fromUs)} to ${dated(toUs)} UTC. The ledger is shown as of ${dated(it.header.timeUs)}.`,
   };
 }

@@ -10,11 +10,13 @@ const GAP_MS = 15 * MINUTE_MS;
 const STEPS_MS = [10, 30, 60, 120, 360, 720, 1_440, 2_880, 10_080, 43_200, 525_600].map(
   (it) => it * MINUTE_MS,
 );
-const EXCURSIONS_MAX = 500;
+const [EXCURSIONS_MAX, NARROW_MAX] = [500, 4];
 const SIZES = { large: { width: 820, height: 400 }, small: { width: 340, height: 340 } };
-const [LEFT, RIGHT, TOP, BAND, AXIS] = [38, 6, 8, 40, 22];
-/** The width of a letter in the band, and of a label of the axis. */
-const [LETTER, LABEL] = [8.5, 74];
+const [LEFT, RIGHT, TOP, BAND, AXIS] = [38, 6, 20, 40, 22];
+/** The width of a letter in the band, and of a label of the axis; the height of a label below it. */
+const [LETTER, LABEL, ROW] = [8.5, 74, 18];
+
+type Leg = Trip["legs"][number];
 
 interface Frame {
   readonly x: (timeMs: number) => number;
@@ -42,13 +44,19 @@ function drawn(trip: Trip, size: string, width: number, height: number): SVGElem
   const [least = 0, greatest = 0] = [Math.min, Math.max].map((pick) =>
     halves.reduce((a, b) => pick(a, b), halves[0] ?? 0),
   );
-  const [right, bottom] = [width - RIGHT, height - BAND - AXIS];
+  const right = width - RIGHT;
+  const x = (ms: number) =>
+    LEFT +
+    Math.min(Math.max((ms - trip.fromMs) / (trip.toMs - trip.fromMs), 0), 1) * (right - LEFT);
+  // A leg with minutes that is too narrow for its label has it below the axis.
+  const narrow = trip.legs
+    .filter((it) => it.held && !fits(it, x(it.toMs) - x(it.fromMs)))
+    .slice(0, NARROW_MAX);
+  const bottom = height - BAND - AXIS - narrow.length * ROW;
   const share = (value: number) =>
     greatest > least ? (value / 2 - least) / (greatest - least) : 0.5;
   const frame: Frame = {
-    x: (ms) =>
-      LEFT +
-      Math.min(Math.max((ms - trip.fromMs) / (trip.toMs - trip.fromMs), 0), 1) * (right - LEFT),
+    x,
     y: (value) => bottom - (0.08 + 0.84 * share(value)) * (bottom - TOP),
     right,
     bottom,
@@ -69,18 +77,31 @@ function drawn(trip: Trip, size: string, width: number, height: number): SVGElem
       text("", LEFT - 4, frame.y(2 * it) + 4, "end", String(Number((2 * it).toPrecision(3)))),
     ),
     ...trip.legs.flatMap((each, at) => leg(each, at, frame)),
-    ...trip.limits.flatMap(([value, words]) => [
+    ...narrow.map((each, at) => labelBelow(each, bottom + BAND + AXIS + (at + 1) * ROW - 4, frame)),
+    ...trip.limits.map(([value]) =>
       svg("path", { class: "limit", d: `M${LEFT} ${frame.y(value)}H${right}` }),
-      text("limit", right - 2, frame.y(value) - 5, "end", words),
-    ]),
+    ),
+    // Above the plot, no curve crosses it.
+    text("limit", right, TOP - 6, "end", trip.limits.map((it) => `– – ${it[1]}`).join("  ")),
     ...steps("recorded", asRecorded, frame),
     ...steps("readings", readings, frame),
     ...ticks(trip, frame),
   );
 }
 
+function fits({ custodian, held }: Leg, width: number): boolean {
+  return Math.max(custodian.length, held.length - 1) * LETTER <= width;
+}
+
+function labelBelow({ fromMs, toMs, custodian, held }: Leg, y: number, { x, right }: Frame) {
+  const middle = (x(fromMs) + x(toMs)) / 2;
+  return middle > right / 2
+    ? text("leg", middle + 5, y, "end", `${custodian} ${held} ↑`)
+    : text("leg", middle - 5, y, "start", `↑ ${custodian} ${held}`);
+}
+
 function leg(
-  { fromMs, toMs, custodian, held }: Trip["legs"][number],
+  { fromMs, toMs, custodian, held }: Leg,
   at: number,
   { x, bottom }: Frame,
 ): SVGElement[] {

@@ -8,11 +8,21 @@
 import { natural } from "../core/bytes.js";
 import { memberOf, partition } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
-import { GAP_US, legAt, sum } from "../verify/excursions/episodes.js";
+import { doubtfulEndings } from "../verify/excursions/endings.js";
+import {
+  GAP_US,
+  greatest,
+  least,
+  legAt,
+  sharesOf,
+  sum,
+  worst,
+} from "../verify/excursions/episodes.js";
 import {
   type CheckedExcursion,
   type Episode,
   type Figures,
+  isOnlyWithheld,
   type Leg,
   leading,
   type Share,
@@ -80,6 +90,7 @@ function* sentences(it: CheckedExcursion, length: Length): Generator<string> {
   if (first && share) {
     yield extent(it, figures, first, length);
     yield* custodians(figures, first, share, length);
+    yield* worseSpell(it, figures, length);
   } else yield noExcursion(it);
   if (it.recorded) yield correction(it, length);
 }
@@ -87,7 +98,7 @@ function* sentences(it: CheckedExcursion, length: Length): Generator<string> {
 /** The value that holds at the period's beginning is not in the file, so it claims less. */
 function noExcursion(it: CheckedExcursion): string {
   const [firstUs] = timesOf(it);
-  const period = `from ${dated(firstUs ?? it.fromUs)} to ${dated(it.toUs)} UTC`;
+  const period = `from ${dated(firstUs ?? it.readings.fromUs)} to ${dated(it.readings.toUs)} UTC`;
   if (it.judge && firstUs === undefined)
     return `The file has NO reading of ${subject(it)} ${period}.`;
   return `${subject(it)} had no excursion ${period}, in ${plural(it.readings.current.length, "reading")}.`;
@@ -131,6 +142,19 @@ function* custodians(
   }
 }
 
+/** The chart would otherwise reach beyond the peak, with no word about it. */
+function* worseSpell(it: CheckedExcursion, figures: Figures, length: Length): Generator<string> {
+  const { shorter } = figures;
+  const peak = worst(it.judge, [figures.peak, ...shorter.map((each) => each.peak)]);
+  const spell = shorter.find((each) => each.peak === peak);
+  if (!it.judge || !spell || peak === figures.peak) return;
+  const holders = new Set(sharesOf(spell, it.legs).map((each) => name(each.leg.custodian)));
+  const who = some([...holders], 2);
+  if (length === "terse") yield `Briefly ${value(peak)}.`;
+  else if (shorter.length === 1) yield `Also 1 shorter spell with ${who}, peak ${value(peak)}.`;
+  else yield `Also ${grouped(shorter.length)} shorter spells, peak ${value(peak)} with ${who}.`;
+}
+
 function holder({ custodian, kind }: Leg): string {
   return name(custodian) + (kind === "owner" ? " (the owner)" : "");
 }
@@ -160,6 +184,14 @@ function correction(it: CheckedExcursion, length: Length): string {
   if (leading(it) === current) {
     return length === "terse" ? "CORRECTED." : `That is only since ${who} CORRECTED ${count}.`;
   }
+  const before = leading(it);
+  const isSame =
+    current.byCustodian.size === before.byCustodian.size &&
+    [...current.byCustodian].every(([each, us]) => before.byCustodian.get(each) === us);
+  if (isSame && current.peak !== null && current.peak !== before.peak) {
+    const peak = `the peak to ${value(current.peak)}`;
+    return length === "terse" ? `CORRECTED: ${peak}.` : `${who} CORRECTED ${peak}.`;
+  }
   if (length === "terse") return `CORRECTED to ${minutes(current.heldUs)}.`;
   const left = current.excursions.length
     ? totals(current, 2) + (length === "full" ? peakPhrase(current) : "")
@@ -171,6 +203,7 @@ function correction(it: CheckedExcursion, length: Length): string {
 function* warnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
   yield* custodyWarnings(it, isTerse);
   yield* readingWarnings(it, isTerse);
+  yield* endingWarning(it, isTerse);
   yield* clauseWarnings(it, isTerse);
 }
 
@@ -208,12 +241,29 @@ function* readingWarnings(it: CheckedExcursion, isTerse: boolean): Generator<str
   }
   const gapUs = first ? sum(shares.map((each) => each.gapUs)) : unreadUs(it);
   if (gapUs) yield `No readings for ${minutes(gapUs)}${isTerse ? "" : " of it"}.`;
-  if (!first && firstUs !== undefined && firstUs > it.fromUs) {
-    yield `NOT shown: the ${minutes(firstUs - it.fromUs)} before the first reading.`;
+  if (!first && firstUs !== undefined && firstUs > it.readings.fromUs) {
+    yield `NOT shown: the ${minutes(firstUs - it.readings.fromUs)} before the first reading.`;
   }
-  if (it.readings.gaps.length) {
+  if (!isOnlyWithheld(it.readings)) {
     yield isTerse ? "Readings are MISSING." : "Private readings are MISSING or disputed.";
+  } else if (it.readings.gaps.length) {
+    yield `${isTerse ? "Other readings" : "Readings for other companies"} may exist.`;
   }
+}
+
+/** Names the first, and prefers one whose author is proven. */
+function* endingWarning(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+  const episodes = it.judge ? [...it.current.excursions, ...it.current.shorter] : [];
+  const endings = doubtfulEndings(it.readings, episodes);
+  const [ending, first] = [endings.find((each) => each.authors.length) ?? endings[0], episodes[0]];
+  if (!ending || !first) return;
+  const [when, who] = [time(ending.timeUs, first.startUs), some(ending.authors.map(name), 1)];
+  if (!ending.authors.length) {
+    const late = `Readings around ${when} were ADDED LATER`;
+    yield isTerse ? "Readings ADDED LATER." : `${late}, author not shown.`;
+  } else if (isTerse) yield `${who} ADDED readings.`;
+  else if (ending.isExact) yield `The good reading at ${when} is by ANOTHER author: ${who}.`;
+  else yield `Some readings around ${when} are by ANOTHER author: ${who}.`;
 }
 
 /** A first version that came after the readings is ordinary for imported history. */
@@ -239,10 +289,20 @@ function* clauseWarnings(it: CheckedExcursion, isTerse: boolean): Generator<stri
   }
 }
 
-/** Returns the length of the period's gaps, in which an excursion would have gone unseen. */
+/**
+ * Returns the length of the period's gaps, in which an excursion would have gone unseen.
+ *
+ * The periods of other readers do not count.
+ */
 function unreadUs(it: CheckedExcursion): bigint {
-  const timesUs = timesOf(it);
-  const lengthsUs = timesUs.map((startUs, at) => (timesUs[at + 1] ?? it.toUs) - startUs);
+  const [timesUs, { toUs, withheld }] = [timesOf(it), it.readings];
+  const lengthsUs = timesUs.map((startUs, at) => {
+    const endUs = timesUs[at + 1] ?? toUs;
+    const overlapsUs = withheld.map(
+      (gap) => least(endUs, gap.toUs) - greatest(startUs, gap.fromUs),
+    );
+    return endUs - startUs - sum(overlapsUs.filter((each) => each > 0n));
+  });
   return sum(lengthsUs.filter((each) => each > GAP_US));
 }
 

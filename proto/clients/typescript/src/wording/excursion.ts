@@ -4,7 +4,11 @@ import { natural } from "../core/bytes.js";
 import { partition } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
 import { lengthOf, sharesOf, sum } from "../verify/excursions/episodes.js";
-import type { CheckedExcursion, Episode } from "../verify/excursions/result.js";
+import {
+  type CheckedExcursion,
+  type Episode,
+  isOnlyWithheld,
+} from "../verify/excursions/result.js";
 import { answer, timesOf } from "./answer.js";
 import { clausePhrase, minutes, pathText } from "./clauses.js";
 import { custodySentence, ENTRY_NOUNS, recordingSentence } from "./custody.js";
@@ -51,7 +55,7 @@ export function* excursionLimits(it: CheckedExcursion): Generator<string> {
   const [{ judge, header, laterBlocks, legs }, [firstUs]] = [it, timesOf(it)];
   if (!judge) yield "The start, end, peak and minutes: this verifier cannot evaluate the clause.";
   yield "Anything about other times or other rules: the sender chose the period and the clause.";
-  if (firstUs !== undefined && firstUs > it.fromUs) {
+  if (firstUs !== undefined && firstUs > it.readings.fromUs) {
     yield `Which value held before the period's first reading, of ${moment(firstUs)}.`;
   }
   const later = laterBlocks ? ` The ledger already had ${plural(laterBlocks, "later block")}.` : "";
@@ -72,6 +76,9 @@ function* disclosure(it: CheckedExcursion): Generator<string> {
     yield `${count} of ${name(it.series)} ${period(it)}, with the totals of those hours.`;
   }
   if (readings.private) yield disclosureSentence(readings.private);
+  if (readings.otherDays) {
+    yield `For ${plural(readings.otherDays, "day")} of other readers: how many recordings it has, the blocks of the first and the last, and who sealed it. No reading of theirs.`;
+  }
   if (readings.corrections.length) {
     const count = plural(readings.corrections.length, "correction");
     yield `${count}, also by later owners, with authors, reasons, and old and new values.`;
@@ -97,7 +104,7 @@ function* disclosure(it: CheckedExcursion): Generator<string> {
   yield "The ledger's founding file, and its companies with their keys and addresses.";
 }
 
-function period({ fromUs, toUs }: CheckedExcursion): string {
+function period({ readings: { fromUs, toUs } }: CheckedExcursion): string {
   return `from ${moment(fromUs)} until before ${moment(toUs)}`;
 }
 
@@ -133,9 +140,13 @@ function* clauseSentences({
 function* readingSentences(it: CheckedExcursion): Generator<string> {
   const { current, gaps, private: series } = it.readings;
   const count = plural(current.length, "reading");
-  const which = gaps.length ? `${count}, but NOT all,` : `every one of the ${count}`;
+  const part = isOnlyWithheld(it.readings) ? count : `${count}, but NOT all,`;
+  const which = gaps.length ? part : `every one of the ${count}`;
   const computed = it.judge ? " This verifier computed the figures from them." : "";
   yield `The file has ${which} of ${name(it.series)} ${period(it)}.${computed}`;
+  if (it.readings.fromUs !== it.fromUs || it.readings.toUs !== it.toUs) {
+    yield "The rest of those hours is for other readers, and this file says nothing about it.";
+  }
   yield* devices(it);
   yield* gaps.slice(0, LISTED_MAX).map((each) => `GAP: ${describeGap(each)}`);
   if (series) yield* sourceSentences({ ...series, publicCount: 0n });

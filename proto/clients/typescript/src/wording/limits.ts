@@ -90,8 +90,9 @@ function ofClaim(claim: CheckedClaim, isFileChecked: boolean): Iterable<string> 
         TRUTH,
       ]);
     case "excursion": {
-      const series = claim.readings.private;
-      return new Set([...excursionLimits(claim), ...(series ? ofSeries(series) : []), TRUTH]);
+      const { private: series, gaps } = claim.readings;
+      const own = series ? ofSeries(series, !gaps.length) : [];
+      return new Set([...excursionLimits(claim), ...own, TRUTH]);
     }
     case "series":
       return ofSeries(claim);
@@ -143,8 +144,8 @@ function* ofState({ totals }: CheckedState): Generator<string> {
   }
 }
 
-function* ofSeries(claim: CheckedSeries): Generator<string> {
-  if (!claim.complete) yield "The figures of the whole period: this file has gaps.";
+function* ofSeries(claim: CheckedSeries, isComplete = claim.complete): Generator<string> {
+  if (!isComplete) yield "The figures of the whole period: this file has gaps.";
   if (claim.unprovenRights.length) {
     yield `That ${names(claim.unprovenRights)} had the right to send unsealed data: that is the word of the proof's maker.`;
   }

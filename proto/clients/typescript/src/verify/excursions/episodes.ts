@@ -76,7 +76,7 @@ export function scan(judge: Judge, readings: readonly Sample[], holesUs: readonl
 }
 
 /** Returns the first worst of some values. Without a judge only a single one is comparable. */
-function worst(judge: Judge | null, peaks: readonly (number | null)[]): number | null {
+export function worst(judge: Judge | null, peaks: readonly (number | null)[]): number | null {
   const [first = null, ...others] = peaks.filter((it) => it !== null);
   if (first === null || !judge) return others.length ? null : first;
   return others.reduce(

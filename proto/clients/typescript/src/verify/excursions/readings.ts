@@ -8,13 +8,14 @@ import { decodeLeaf } from "../claims/records.js";
 import { checkSamples, HOUR_US, type Sample, sampleBytes, totalsIn } from "../claims/totals.js";
 import type { Checkpoint, Correction, ProvenTotals } from "../result.js";
 import { need } from "../series/records.js";
-import { countedTotals } from "../series/result.js";
+import { countedTotals, type Gap } from "../series/result.js";
 import { checkSeries } from "../series/series.js";
 import { decodeStateProof, verifyLeaf } from "../trees.js";
 import { SERIES } from "./clause.js";
 import { least } from "./episodes.js";
 import { type Claim, type Records, stateAt, take } from "./records.js";
 import type { Readings } from "./result.js";
+import { overhangKeys, ownGaps, shownPeriod, withheldGaps } from "./withheld.js";
 
 const READINGS_MAX = 100_000;
 
@@ -25,15 +26,41 @@ export function checkReadings(claim: Claim, records: Records, head: Checkpoint):
   const ofPrivate = series && countedTotals(series);
   const current = [...ofPublic.current, ...(ofPrivate?.samples ?? [])];
   const corrections = [...ofPublic.corrections, ...(ofPrivate?.corrections ?? [])];
+  const recordings = recordingsOf(records, SERIES + claim.series);
+  const versions = records.events.map((it) => it.event.version);
   return {
     current,
     asRecorded: corrections.length ? undone(current, corrections) : current,
     corrections,
     hours: ofPublic.periods.filter((it) => it.count || it.corrections),
-    recordings: recordingsOf(records, SERIES + claim.series),
+    recordings,
+    otherVersions: new Set(versions.filter((it) => !recordings.has(it))),
     private: series,
-    gaps: series?.gaps.filter((it) => it.kind !== "public") ?? [],
+    ...errorsAs("PROOF_STATE", () => gapsOf(claim, records, series?.gaps ?? [], current)),
   };
+}
+
+function gapsOf(claim: Claim, { last }: Records, all: readonly Gap[], current: readonly Sample[]) {
+  const withheld = bindingsOf(claim).filter((_, at) =>
+    claim.private[0]?.withheld.includes(BigInt(at)),
+  );
+  const keys = new Set(withheld.flatMap((it) => overhangKeys(it, claim)));
+  const days = new Map(
+    [...keys].filter((key) => last.values.has(key)).map((key) => [key, take(last, key)]),
+  );
+  const timesUs = current.map((it) => it.timeUs);
+  const shown = shownPeriod(withheld, claim, timesUs);
+  const faults = all.filter(({ kind }) => kind !== "public" && kind !== "private");
+  const gaps = [...faults, ...withheldGaps(withheld, shown, days)];
+  gaps.sort((one, other) => natural(one.fromUs, other.fromUs));
+  return { ...shown, gaps, withheld: ownGaps(withheld, shown), otherDays: days.size };
+}
+
+function bindingsOf(claim: Claim) {
+  return claim.private
+    .flatMap(({ state }) => state.twin.leaves)
+    .map((it) => decodeLeaf(it.leaf))
+    .flatMap((leaf) => (leaf.kind === "private series" ? leaf.bindings : []));
 }
 
 /** Returns a block before which the hours of a period had no sample, if it is proven. */
@@ -42,11 +69,9 @@ export function heightBefore(claim: Claim, readings: Readings, fromUs: bigint, t
   if (hours.length) {
     return readings.recordings.get(hours.map((it) => it.firstVersion).reduce(least))?.height;
   }
-  const leaves = claim.private.flatMap(({ state }) => state.twin.leaves);
-  const heights = leaves
-    .map((it) => decodeLeaf(it.leaf))
-    .flatMap((leaf) => (leaf.kind === "private series" ? leaf.bindings : []))
-    .flatMap((it) => (it.fromUs < toUs && fromUs <= it.toUs ? it.begun : []));
+  const heights = bindingsOf(claim).flatMap((it) =>
+    it.fromUs < toUs && fromUs <= it.toUs ? it.begun : [],
+  );
   return heights.length ? heights.reduce(least) : undefined;
 }
 

@@ -69,6 +69,9 @@ export interface Terms {
 
 /** All samples of a series in a period, unless it has `gaps`. */
 export interface Readings {
+  /** The file's period, without the time at its ends that has other readers. */
+  readonly fromUs: bigint;
+  readonly toUs: bigint;
   readonly current: readonly Sample[];
   /** Before all corrections, in no particular order. */
   readonly asRecorded: readonly Sample[];
@@ -77,8 +80,14 @@ export interface Readings {
   readonly hours: readonly Totals[];
   /** By the twin's version. The authors are empty unless they are proven. */
   readonly recordings: ReadonlyMap<bigint, { height: bigint; authors: readonly string[] }>;
+  /** The versions that a receipt shows to have recorded no sample. */
+  readonly otherVersions: ReadonlySet<bigint>;
   readonly private: CheckedSeries | null;
   readonly gaps: readonly Gap[];
+  /** Those of them that are periods of other readers. */
+  readonly withheld: readonly Gap[];
+  /** How many days of other readers have their record in the file. */
+  readonly otherDays: number;
 }
 
 export interface CustodyEntry {
@@ -144,6 +153,11 @@ export interface Figures {
   readonly heldUs: bigint;
   /** In the order of their first shares. */
   readonly byCustodian: ReadonlyMap<string, bigint>;
+}
+
+/** Returns whether every gap only says that some time has other readers. */
+export function isOnlyWithheld({ gaps }: Readings): boolean {
+  return gaps.every((it) => it.kind === "private");
 }
 
 /** Returns the figures with which the answer begins: a correction never hides an excursion. */

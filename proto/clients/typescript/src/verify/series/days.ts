@@ -142,6 +142,8 @@ export class DayContent {
   /** The figures of the sealed hours and days that come without samples. */
   readonly figures = new Map<bigint, Figures>();
   readonly authors = new Set<string>();
+  /** The authors of the unsealed leaves, by `KEY SEGMENT`. */
+  readonly authorsOf = new Map<string, readonly string[]>();
   readonly unprovenRights = new Set<string>();
   readonly seals: SealWord[] = [];
   readonly gaps: Gap[] = [];
@@ -241,6 +243,7 @@ export class DayContent {
       else {
         const sealed = asSealed(leaf, segment);
         if (!this.leaves.get(key)?.push(sealed)) this.leaves.set(key, [sealed]);
+        this.authorsOf.set(`${key} ${segment.number}`, segment.origin.authors);
         for (const each of segment.origin.authors) {
           this.authors.add(each);
           if (!segment.checked.includes(key & ~PART_MASK)) this.unprovenRights.add(each);

@@ -46,6 +46,8 @@ export interface PrivateSample {
   readonly value: CanonicalValue;
   /** The position of its binding in the series' record. */
   readonly binding: number;
+  /** Who recorded it; empty once it is sealed. */
+  readonly authors: readonly string[];
 }
 
 /** A period in which the figures may lack samples, or be wrong. */

@@ -56,12 +56,12 @@ export class Tally {
       const isSummed = addFigures(hour, period) || hasDays;
       const leaves = group.flatMap(({ key }) => content.leaves.get(key | hour) ?? []);
       need(!isSummed || !leaves.some((each) => each.notes.length), UNCORRECTED);
-      if (leaves.length) this.addLeaves(leaves, period);
+      if (leaves.length) this.addLeaves(content, leaves, period);
     }
   }
 
-  private addLeaves(leaves: readonly Leaf[], period: Period): void {
-    const [samples, effective] = corrected(leaves);
+  private addLeaves(content: DayContent, leaves: readonly Leaf[], period: Period): void {
+    const [samples, effective] = corrected(leaves, content);
     const alike = runs(effective, ({ details, reason }) => `${toHex(details)} ${reason}`);
     for (const run of alike) {
       const [{ reason, origin }] = run;
@@ -104,7 +104,7 @@ export class Tally {
 }
 
 /** Returns an hour's samples as they are now, and the corrections that met one. */
-function corrected(leaves: readonly Leaf[]) {
+function corrected(leaves: readonly Leaf[], { authorsOf }: DayContent) {
   const recorded = leaves
     .flatMap(({ key, timesUs, values, segments }) =>
       timesUs.map((timeUs, i) => ({
@@ -140,6 +140,11 @@ function corrected(leaves: readonly Leaf[]) {
   });
   const samples = recorded
     .filter((each) => !each.withdrawn)
-    .map(({ timeUs, value, key }) => ({ timeUs, value, binding: Number((key >> 5n) & 255n) }));
+    .map(({ timeUs, value, key, segment }) => ({
+      timeUs,
+      value,
+      binding: Number((key >> 5n) & 255n),
+      authors: authorsOf.get(`${key} ${segment}`) ?? [],
+    }));
   return [samples, effective] as const;
 }

@@ -1,0 +1,95 @@
+"""A custodian's evidence from a private series has all of its own leg, and none of another's."""
+
+import struct
+from itertools import count
+
+import pytest
+import requests
+
+from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
+from tests.support.execution.ruling import adopted
+from tests.support.mirror.acting import as_admin, companies, write
+from tests.support.proofs.files import ProofFile
+from twinledger.client import Permission
+from twinledger.client import operations as op
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.portal.web import logins
+from twinledger.rule_text import parse_rule
+
+pytestmark = [pytest.mark.full, pytest.mark.filterwarnings("ignore")]
+
+NINE_US = 1_772_442_000_000_000
+RULE = 'rule heavy for model "Lift" edition 2 when telemetry.load > 8 for 10m then raise overload'
+RIVALS = 77.125
+_NUMBERS = count()
+
+
+def load_at(minute: int) -> float:
+    """The carrier has it from minute 30 to 247, and the second overload outlasts that."""
+    if 72 <= minute < 97 or 230 <= minute < 247:
+        return 12.0
+    return RIVALS if 247 <= minute < 260 else 5.0
+
+
+@pytest.fixture(scope="module")
+def mirrors(tmp_path_factory):
+    with companies(tmp_path_factory.mktemp("legs"), 2, protocol=3) as mirrors:
+        write(mirrors[0], *adopted(parse_rule(RULE)))
+        yield mirrors
+
+
+def record(mirror, twin_id, samples):
+    timed = {"load": [(NINE_US + int(minute * MINUTE_US), it) for minute, it in samples]}
+    as_admin(mirror, lambda it: it.twins.record(twin_id, timed))
+
+
+def rented(mirrors, twin_id, early=()):
+    """Makes a twin whose logger is read on return, apart from some `early` readings."""
+    owner, carrier = mirrors
+    reading = op.rule(f"member:{carrier.member}", [Permission.READ, Permission.WRITE])
+    write(owner, op.create_twin(twin_id, model="Lift"), op.put_rule(twin_id, reading))
+    write(owner, op.bind_series(twin_id, ["load"], ["custodian", f"member:{owner.member}"]))
+    if early:
+        record(owner, twin_id, early)
+    authors = [it.layout.identity(it.admin) for it in mirrors]
+    for minute, (giver, receiver) in ((30, mirrors), (247, mirrors[::-1])):
+        time = Timestamp(NINE_US + minute * MINUTE_US)
+        handing = op.hand_over(twin_id, giver.member, receiver.member, at=time)
+        as_admin(owner, lambda it, handing=handing: it.submit(handing, authors=authors))
+    record(owner, twin_id, [(it, load_at(it)) for it in range(300)])
+
+
+def verdict(verifiers, mirror, sender, twin_id, **period) -> str:
+    """Asks the owner's mirror, which hides from a carrier an alarm that spans legs."""
+    mirror.wait_for(as_admin(mirror, lambda it: it.linearize()))
+    token = logins.add_token(mirror.logins, f"sender-{next(_NUMBERS)}", sender.admin)[1]
+    url, headers = f"{mirror.url}/api/v1/twins/{twin_id}", {"Authorization": f"Bearer {token}"}
+    query = {"alarm": "overload", "format": "proof", **period}
+    got = requests.get(f"{url}/evidence", query, headers=headers, timeout=120)
+    assert got.ok, got.text
+    assert sender is mirror or struct.pack(">d", RIVALS) not in got.content
+    file = ProofFile(twin_id, got.content, mirror.layout.profile.chain_id)
+    assert verifiers.agreed([file]) == {"PROVEN": 1}
+    return " ".join(verifiers.python(file)[1].split())
+
+
+def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirrors, verifiers):
+    owner, carrier = mirrors
+    rented(mirrors, "lift")
+    text = verdict(verifiers, owner, carrier, "lift")
+    assert "in 2 excursions from 10:12 UTC on 2 March 2026: 41 minutes in all" in text
+    period = {"from": "2026-03-02T09:30Z", "to": "2026-03-02T10:00Z"}
+    calm = verdict(verifiers, owner, carrier, "lift", **period)
+    assert "had no excursion from 09:30" in calm
+    for doubt in ("IN PART", "MISSING", "NOT all", "No readings", "NOT shown:", "may exist"):
+        assert doubt not in text + calm
+
+    record(carrier, "lift", [(84.5, 5.0)])
+    assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
+
+    rented(mirrors, "hoist", early=[(100, RIVALS)])
+    text = verdict(verifiers, owner, carrier, "hoist")
+    assert text.startswith("PROVEN IN PART")
+    assert "may exist." in text
+    assert "MISSING" not in text
