@@ -69,7 +69,7 @@ def inspection_of(
 
 def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["RaisedAlarm"]:
     from twinledger.cli.mirror.asking import mirror_reader
-    from twinledger.mirror.approvals import offered_alarms
+    from twinledger.mirror.alarms import offered_alarms
 
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()

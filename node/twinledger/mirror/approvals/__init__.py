@@ -1,4 +1,4 @@
 """Approvals as one identity may read them. Nothing is written: people answer with their own keys.
 
-Read `answers`, then `queries`, and `offered_alarms` for the twins that change hands.
+Read `answers`, then `queries`.
 """

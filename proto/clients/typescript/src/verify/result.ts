@@ -10,8 +10,8 @@ import type { Operation } from "../v1/operation_pb.js";
 import type { TransactionBody } from "../v1/transaction_pb.js";
 import type { Claim, ValueProof } from "./bundle.js";
 import type { CheckedCase } from "./case-result.js";
-import type { CheckedExcursion } from "./excursions/result.js";
 import type { Limits } from "./chain/consortium.js";
+import type { CheckedExcursion } from "./excursions/result.js";
 import type { CheckedFalseSeal, CheckedSeries } from "./series/result.js";
 
 /** The result for any proof file. `proven` is that of its first bundle. */

@@ -411,7 +411,9 @@ const ACTIONS: { [K in keyof Messages]: (message: Messages[K]) => Action[] } = {
   approve,
   decline: (it) => [["decline", `approval ${it.approval}`]],
   addRule,
-  acceptRule: (it) => [["accept", `version ${it.version} of the rule ${name(it.rule)}${granting(it)}`]],
+  acceptRule: (it) => [
+    ["accept", `version ${it.version} of the rule ${name(it.rule)}${granting(it)}`],
+  ],
   disableRule: (it) => [
     ["disable", `the rule ${name(it.rule)} for ${it.everywhere ? "every" : "one"} company's twins`],
   ],
