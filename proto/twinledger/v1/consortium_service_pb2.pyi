@@ -740,7 +740,7 @@ class TwinCondition(google.protobuf.message.Message):
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     TWIN_ID_FIELD_NUMBER: builtins.int
-    TWIN_FIELD_NUMBER: builtins.int
+    VALUES_FIELD_NUMBER: builtins.int
     ALARMS_FIELD_NUMBER: builtins.int
     HAS_HIDDEN_ALARMS_FIELD_NUMBER: builtins.int
     ALARM_HEIGHT_FIELD_NUMBER: builtins.int
@@ -763,7 +763,7 @@ class TwinCondition(google.protobuf.message.Message):
     stays_with: builtins.str
     """For a sale: the member that keeps the thing, if that is not the buyer."""
     @property
-    def twin(self) -> twinledger.v1.twin_service_pb2.Twin:
+    def values(self) -> twinledger.v1.twin_service_pb2.Twin:
         """Its values. Absent for a part, and if the caller may read none."""
 
     @property
@@ -778,7 +778,7 @@ class TwinCondition(google.protobuf.message.Message):
         self,
         *,
         twin_id: builtins.str = ...,
-        twin: twinledger.v1.twin_service_pb2.Twin | None = ...,
+        values: twinledger.v1.twin_service_pb2.Twin | None = ...,
         alarms: collections.abc.Iterable[global___OpenAlarm] | None = ...,
         has_hidden_alarms: builtins.bool = ...,
         alarm_height: builtins.int = ...,
@@ -787,8 +787,8 @@ class TwinCondition(google.protobuf.message.Message):
         parts_left: collections.abc.Iterable[builtins.str] | None = ...,
         stays_with: builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["twin", b"twin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "stays_with", b"stays_with", "twin", b"twin", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["values", b"values"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "stays_with", b"stays_with", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us", "values", b"values"]) -> None: ...
 
 global___TwinCondition = TwinCondition
 

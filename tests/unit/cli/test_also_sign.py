@@ -16,7 +16,7 @@ WITHOUT_TRANSACTIONS = """
     node token, node transfer-leadership, prediction list,
     alarm list, alarm time, alarm episodes, prediction score, publish, twin qr, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
-    twin corrections, twin evidence,
+    twin corrections, twin custody, twin evidence,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
     twin watch, token, tx prove, tx status, verify, verifier
 """
@@ -46,7 +46,8 @@ def test_a_command_that_sends_nothing_does_not_ask_for_signers() -> None:
 def test_a_command_that_takes_further_signers_can_ask_for_approval_instead() -> None:
     for path, command in LEAVES.items():
         names = [name for each in command.params for name in each.opts]
-        if "--also-sign" in names and path != ("tx", "sign"):
+        # A hand-over asks by itself.
+        if "--also-sign" in names and path not in (("tx", "sign"), ("twin", "hand-over")):
             shared = ("--ask", "--reason", "--approver", "--expires")
             assert [names.count(each) for each in shared] == [1, 1, 1, 1], path
 

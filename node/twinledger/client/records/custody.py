@@ -83,7 +83,7 @@ class TwinCondition:
         """Converts the protobuf message."""
         return cls(
             message.twin_id,
-            Twin.from_message(message.twin, height) if message.HasField("twin") else None,
+            Twin.from_message(message.values, height) if message.HasField("values") else None,
             tuple(map(_alarm, message.alarms)),
             message.has_hidden_alarms,
             message.alarm_height,

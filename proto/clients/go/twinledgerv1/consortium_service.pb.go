@@ -1668,7 +1668,7 @@ type TwinCondition struct {
 	// The twin.
 	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
 	// Its values. Absent for a part, and if the caller may read none.
-	Twin *Twin `protobuf:"bytes,2,opt,name=twin,proto3" json:"twin,omitempty"`
+	Values *Twin `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
 	// Its open alarms that the ledger raised, by name.
 	Alarms []*OpenAlarm `protobuf:"bytes,3,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// Whether it has others, which the caller may not read.
@@ -1725,9 +1725,9 @@ func (x *TwinCondition) GetTwinId() string {
 	return ""
 }
 
-func (x *TwinCondition) GetTwin() *Twin {
+func (x *TwinCondition) GetValues() *Twin {
 	if x != nil {
-		return x.Twin
+		return x.Values
 	}
 	return nil
 }
@@ -1988,10 +1988,10 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18\n" +
 	" \x03(\v2\x1c.twinledger.v1.TwinConditionR\n" +
-	"conditions\"\xec\x02\n" +
+	"conditions\"\xf0\x02\n" +
 	"\rTwinCondition\x12\x17\n" +
-	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12'\n" +
-	"\x04twin\x18\x02 \x01(\v2\x13.twinledger.v1.TwinR\x04twin\x120\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12+\n" +
+	"\x06values\x18\x02 \x01(\v2\x13.twinledger.v1.TwinR\x06values\x120\n" +
 	"\x06alarms\x18\x03 \x03(\v2\x18.twinledger.v1.OpenAlarmR\x06alarms\x12*\n" +
 	"\x11has_hidden_alarms\x18\x04 \x01(\bR\x0fhasHiddenAlarms\x12!\n" +
 	"\falarm_height\x18\x05 \x01(\x04R\valarmHeight\x12.\n" +
@@ -2083,7 +2083,7 @@ var file_twinledger_v1_consortium_service_proto_depIdxs = []int32{
 	30, // 13: twinledger.v1.PreviewApprovalResponse.simulation:type_name -> twinledger.v1.SimulateResponse
 	22, // 14: twinledger.v1.PreviewApprovalResponse.binding_changes:type_name -> twinledger.v1.BindingChange
 	24, // 15: twinledger.v1.PreviewApprovalResponse.conditions:type_name -> twinledger.v1.TwinCondition
-	31, // 16: twinledger.v1.TwinCondition.twin:type_name -> twinledger.v1.Twin
+	31, // 16: twinledger.v1.TwinCondition.values:type_name -> twinledger.v1.Twin
 	25, // 17: twinledger.v1.TwinCondition.alarms:type_name -> twinledger.v1.OpenAlarm
 	32, // 18: twinledger.v1.OpenAlarm.value:type_name -> twinledger.v1.Value
 	3,  // 19: twinledger.v1.ConsortiumService.GetConsortium:input_type -> twinledger.v1.GetConsortiumRequest

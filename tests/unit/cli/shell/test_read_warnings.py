@@ -26,6 +26,8 @@ NEVER_RESTRICTING = {
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),
     *("recount_samples", "correct_samples", "ask_approval", "approve", "decline"),
     *("trigger_rule", "end_rule", "close_alarm"),
+    # A custodian's right to read is only for its leg, and nobody takes it for secrecy.
+    *("hand_over", "report_custody"),
 }
 
 

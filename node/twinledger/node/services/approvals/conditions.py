@@ -62,7 +62,7 @@ def conditions(
             continue
         condition = pb.TwinCondition(twin_id=twin.twin_id)
         if not move.container and position < _TWINS_WITH_VALUES_MAX and viewer.shows(twin):
-            condition.twin.CopyFrom(_values(state, viewer, twin))
+            condition.values.CopyFrom(_values(state, viewer, twin))
         alarms, now = _Alarms.of(state, twin), time.thread_time()
         history.search(alarms, twin, (deadline - now) / (len(moves) - position))
         _add_alarms(condition, alarms, viewer)

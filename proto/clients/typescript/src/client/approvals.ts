@@ -298,7 +298,14 @@ function approvalOf(
 }
 
 function conditionOf(message: wire.TwinCondition, height: bigint, reader: string): TwinCondition {
-  const { twinId, twin, hasHiddenAlarms, hasMirrorAlarms, uncheckedBeforeUs, partsLeft } = message;
+  const {
+    twinId,
+    values: twin,
+    hasHiddenAlarms,
+    hasMirrorAlarms,
+    uncheckedBeforeUs,
+    partsLeft,
+  } = message;
   return {
     ...{ twinId, hasHiddenAlarms, hasMirrorAlarms, partsLeft },
     twin: twin && twinOfMessage(twin, height, reader),

@@ -38,12 +38,12 @@ export const LEAF_KINDS = new Map<string, Leaf["kind"]>([
 /** The first segments of the keys that are leaves of the state tree itself. */
 export const STATE_PREFIXES: readonly string[] = `
   consortium configuration protocol proposals proposal/ identity/ recovery/ evidence/ endorsement/
-  allowances allowance-used/ own-changes/ dead-node/ dead-key/ dead-member/ model/ compiled/ twin/
-  policy/ command-list/ totals/ content-version/ rule/ rule-version/ acceptance/ accepted/ fired/
+  allowances allowance-used/ own-changes/ dead-node/ dead-key/ dead-member/ released/ model/
+  compiled/ twin/ policy/ command-list/ totals/ content-version/ rule/ rule-version/ acceptance/ accepted/ fired/
   correction/ recount/ fleet/ families/ rule-terms/ followed/ watch/ fan-out/ relationship-types/
   approvals open-approvals/ approval/ private-twin/ private-twins twin-number/ private-models/
   collection/ collection-change/ collection-day/ former-terms/ former-fleet/ unseen/ skipped/
-  custody/ custody-entry/ released/`
+  custody/ custody-entry/`
   .trim()
   .split(/\s+/);
 export const TWIN_TREE_PREFIXES = [
