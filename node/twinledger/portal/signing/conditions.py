@@ -21,9 +21,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, refuse, value_to_json
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.mirror.alarms import coverage, offered_alarms
-from twinledger.mirror.approvals import queries
 from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.alarms.offered_alarms import Offered
+from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
