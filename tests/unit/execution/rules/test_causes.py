@@ -18,6 +18,7 @@ NO_CAUSES = {
     # Rules see no private series. One with parties reports that at the next write or trigger.
     *("SERIES_BOUND", "SERIES_UNSHARED", "SERIES_ERASED", "PRIVATE_MODELS_CHANGED"),
     *("SEGMENT_COMMITTED", "DAY_SEALED", "SEAL_CONFIRMED", "SEAL_DISPUTED"),
+    *("TWIN_HANDED_OVER", "CUSTODY_REPORTED"),
 }
 """The kinds whose operations change no property and no series."""
 

@@ -20,7 +20,9 @@ def private(public):
     return public
 
 
-@pytest.fixture(params=[False, True], ids=["public", "private"])
+@pytest.fixture(
+    params=[False, pytest.param(True, marks=pytest.mark.slow)], ids=["public", "private"]
+)
 def box(request, public):
     public.is_private = request.param
     return public

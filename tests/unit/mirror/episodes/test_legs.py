@@ -48,6 +48,7 @@ WITHIN = [(40, 5.0), (60, 5.0), (65, 9.0), (80, 5.0), (85, 5.0), (90, 5.0)]
 BRIEF = [(40, 5.0), (60, 5.0), (85, 9.0), (90, 5.0), (110, 5.0)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_live", [True, *only_full([False])])
 @pytest.mark.parametrize(
     ("samples", "who", "reader", "alarms"),

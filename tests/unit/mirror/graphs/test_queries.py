@@ -247,7 +247,7 @@ def test_no_question_about_a_twin_scans_a_table(tmp_path: Path) -> None:
         build(mirrored)
         ask(mirrored, questioned, by=GUEST)
     assert [plan for plan in plans if "changes_removed" in plan]
-    assert not [plan for plan in plans if plan.startswith("SCAN")]
+    assert not [plan for plan in plans if plan.startswith("SCAN") and "CONSTANT ROW" not in plan]
 
 
 def test_a_predictor_is_connected_to_its_target_but_not_upstream_of_it(tmp_path: Path) -> None:

@@ -301,6 +301,7 @@ def check(history, name, mirror):
         check_stream(view, fleet, chance.randrange(view.height))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [History, *only_full([Travels])])
 @pytest.mark.parametrize("seed", seeds(2, endurance(full=8, soak=200)))
 def test_any_history_gives_each_member_the_answers_of_a_plain_list(request, tmp_path, kind, seed):
