@@ -5,6 +5,6 @@ room is short), ``draft`` (the growing claim and its size), ``readable`` (the ta
 the asker may read them), ``scope`` (values and heights), and then the kinds of content:
 ``states``, ``totals``, ``private_series``, ``events`` and ``related``.
 
-Evidence for an alarm is never cut. ``finding`` chooses its clause and its period, and
+Evidence for an alarm is never cut. ``dispute`` chooses its clause and its period, and
 ``excursions`` builds its claim.
 """

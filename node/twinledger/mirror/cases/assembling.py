@@ -14,9 +14,9 @@ from sqlalchemy import Row
 from twinledger.client import Proof, Question
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.cases import events
+from twinledger.mirror.cases.dispute import Dispute, find
 from twinledger.mirror.cases.draft import Draft, Queue
 from twinledger.mirror.cases.excursions import excursion_case
-from twinledger.mirror.cases.finding import Finding, find
 from twinledger.mirror.cases.private_series import AskNode, add_private_series
 from twinledger.mirror.cases.related import Related
 from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
@@ -63,7 +63,7 @@ def assemble(
     progress: OnProgress,
     request: CaseRequest,
     ask: AskNode | None = None,
-    found: Finding | None = None,
+    found: Dispute | None = None,
 ) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
 

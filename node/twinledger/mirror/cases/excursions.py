@@ -13,8 +13,8 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.mirror.cases import readable
+from twinledger.mirror.cases.dispute import SHORTER, Dispute
 from twinledger.mirror.cases.draft import Draft, Piece
-from twinledger.mirror.cases.finding import SHORTER, Finding
 from twinledger.mirror.cases.private_series import AskNode
 from twinledger.mirror.cases.request import Case, CaseNotes
 from twinledger.mirror.cases.scope import Scope, event_time
@@ -56,7 +56,7 @@ _RECEIPT_BYTES_MAX: Final = 20_000
 
 
 def excursion_case(
-    scope: Scope, found: Finding, prover: Prover, progress: OnProgress, ask: AskNode | None
+    scope: Scope, found: Dispute, prover: Prover, progress: OnProgress, ask: AskNode | None
 ) -> Case:
     """Returns the verified evidence for the alarm of a request."""
     building = _Building(scope, found, prover)
@@ -86,7 +86,7 @@ class _Building:
     An old state is derived from the blocks before it, and in that order each is read only once.
     """
 
-    def __init__(self, scope: Scope, found: Finding, prover: Prover) -> None:
+    def __init__(self, scope: Scope, found: Dispute, prover: Prover) -> None:
         self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
         self._draft = Draft(prover.builder, proof_rights(scope.view), MAX_BYTES)
         self._found, self._layers = found, found.layers

@@ -21,7 +21,7 @@ from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role
-from twinledger.mirror.cases import excursions, finding
+from twinledger.mirror.cases import dispute, excursions
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.proofs.bundle import Bundle
@@ -231,8 +231,8 @@ def test_a_limit_or_a_version_from_between_the_trip_and_the_upload_is_named(tmp_
             )
         with pytest.MonkeyPatch.context() as patch:  # the sender picks the newest limit
             patch.setattr(excursions._Building, "_last_height_of", lambda it, _: it._scope.newest)
-            patch.setattr(finding, "_alarms", lambda _: [])
-            patch.setattr(finding, "height_at", lambda view, _: view.height)
+            patch.setattr(dispute, "_alarms", lambda _: [])
+            patch.setattr(dispute, "height_at", lambda view, _: view.height)
             kept, raised, new = (trips.evidence(it, from_us, from_us + 2 * HOUR_US) for it in boxes)
     answer(kept, trips)
     assert facts(kept)["answer"].endswith("had it the whole time. As of 04:00 that day.")
@@ -270,8 +270,8 @@ def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer
         period = from_us, from_us + 2 * HOUR_US
         early = trips.evidence("early", *period, by="maker/admin")
         monkeypatch.setattr(excursions._Building, "add_clause", with_newest)
-        monkeypatch.setattr(finding, "alarm_names", lambda *_: ["excursion"])
-        monkeypatch.setattr(finding, "_bound_version", lambda _: "utility/late@1")
+        monkeypatch.setattr(dispute, "alarm_names", lambda *_: ["excursion"])
+        monkeypatch.setattr(dispute, "_bound_version", lambda _: "utility/late@1")
         late = trips.evidence("late", *period, by="maker/admin")
     assert answer(early, trips).endswith("had it the whole time.")
     assert "set after" not in facts(early)["answer"]
@@ -466,7 +466,7 @@ def test_the_episodes_are_those_that_a_mirror_finds(trips, answer, seed):
     for key, as_recorded in (("figures", False), ("before_corrections", True)):
         with trips.view() as view:
             inputs = inputs_of(view, condition_of(view, f"utility/{box}", 1), box)
-            found = finding.scan(view, inputs, 0, finding.END_US, as_recorded=as_recorded).episodes
+            found = dispute.scan(view, inputs, 0, dispute.END_US, as_recorded=as_recorded).episodes
         figures = facts(case)[key] or facts(case)["figures"]
         names = ("start_us", "end_us", "held_us", "peak", "gap_us")
         found = [it for it in found if it.lasted or it.end_us is None]

@@ -11,7 +11,7 @@ import pytest
 from tests.support.cli.commands import answer
 from tests.support.execution.chain import signer
 from tests.support.execution.ruling import MODEL
-from tests.support.mirror.episodes import Watched, at
+from tests.support.mirror.episodes import WARM, Watched, at
 from tests.support.mirror.people import Mailbox
 from tests.support.mirror.receiving import Receiving, write_webhooks
 from twinledger.client import operations as op
@@ -163,6 +163,17 @@ def test_an_alarm_that_late_readings_refute_is_taken_back_if_anybody_has_heard_o
     plant.box.settle()
     plant.box.send([(106, 5.0)])
     assert plant.news() == (["opened", "unfounded"], [])
+
+
+@pytest.mark.parametrize("is_seen_first", [True, False])
+def test_people_hear_of_a_protected_alarm_that_a_late_reading_refutes(plant, is_seen_first):
+    plant.box.adopt(f"ends only with utility protects alarms {WARM}", version=2)
+    plant.start()
+    plant.box.send([(0, 9.0), (12, 9.0), (13, 5.0)])
+    if is_seen_first:
+        plant.box.settle()
+    plant.box.send([(6, 5.0)])
+    assert plant.news()[1] == ["Alarm on box: warm"]
 
 
 def test_a_devices_alarm_comes_from_the_chain_and_a_rules_comes_only_once(plant):

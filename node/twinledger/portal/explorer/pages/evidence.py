@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import make_case
-from twinledger.mirror.cases.finding import alarm_names
+from twinledger.mirror.cases.dispute import alarm_names
 from twinledger.mirror.cases.readable import readable_keys
 from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest
 from twinledger.mirror.reading.view import View

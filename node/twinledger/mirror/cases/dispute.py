@@ -64,7 +64,7 @@ class Scanned(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Dispute:
     """A clause, all that it reads of the twin, and a period of whole hours.
 
     Attributes:
@@ -90,7 +90,7 @@ def alarm_names(view: View, twin_id: str) -> list[str]:
     return sorted(it for it in names if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it}"))
 
 
-def find(view: View, request: CaseRequest) -> Finding:
+def find(view: View, request: CaseRequest) -> Dispute:
     """Chooses what the request leaves open. It reads private samples from the view's lake.
 
     Raises:
@@ -137,7 +137,7 @@ def find(view: View, request: CaseRequest) -> Finding:
         scope.choices.append(
             f"The period has whole hours: from {moment(period[0])} to {moment(period[1])}."
         )
-    return Finding(rule, inputs, *period, layers, scope.choices, scope.left_out)
+    return Dispute(rule, inputs, *period, layers, scope.choices, scope.left_out)
 
 
 def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:
