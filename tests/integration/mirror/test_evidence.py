@@ -2,17 +2,20 @@
 
 import json
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.cli.user import User, printed
+from tests.support.execution.ruling import adopted
 from tests.support.mirror.followed import Followed, node_in, write
 from twinledger.cli.twins import proving
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.rule_text import parse_rule
 
 
 @pytest.fixture(scope="module")
@@ -102,3 +105,24 @@ def test_the_proof_of_an_idle_time_leads_to_evidence_that_covers_it(command, mon
     verdict = json.loads(user.attempt(*printed(Step.VERIFY, saved), "--json").stdout)
     ((point,),) = (each["points"] for each in verdict["facts"]["values"])
     assert (point["value"], point["until_us"]) == (100, worn_us)
+
+
+def test_an_alarm_that_the_readings_lack_leads_to_the_change_of_its_limit(tmp_path):
+    rule = 'rule hot for model "Oven" edition 2 when telemetry.heat > reported.limit then raise hot'
+    node = node_in(tmp_path, protocol=2)
+    with node, Followed(tmp_path / "profile.toml", tmp_path / "m") as mirror:
+        write(node, *adopted(parse_rule(rule)))
+        write(node, op.create_twin("oven", model="Oven", set={"limit": 20}))
+        taken_us = time.time_ns() // 1_000
+        write(node, op.update_twin("oven", set={"limit": 8}))
+        samples = [(taken_us - 1, 14), (taken_us, 5)]
+        mirror.reaches(write(node, op.record("oven", {"heat": samples})))
+        user = User(TWINLEDGER_MIRROR__DIR=str(tmp_path / "m"))
+        output = user.fail(
+            "BAD_REQUEST", "twin", "evidence", "oven", "--alarm", "hot", *mirror.where
+        )
+        verdict = user.follow(
+            Step.VERIFY, user.follow(Step.MAKE_EVIDENCE_SINCE, output, answer="y\n")
+        )
+    assert "They include 1 alarm" in verdict
+    assert "held 8 as oven's limit" in verdict

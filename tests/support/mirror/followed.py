@@ -21,10 +21,10 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.progress import Phase, Progress
 
 
-def node_in(folder: Path, **storage: object) -> SingleNode:
+def node_in(folder: Path, *, protocol: int = 1, **storage: object) -> SingleNode:
     """Returns a node with these settings of [storage], and with profile.toml in its folder."""
     folder.mkdir(exist_ok=True)
-    node = SingleNode(folder)
+    node = SingleNode(folder, protocol=protocol)
     with (folder / "node.toml").open("a") as settings:
         settings.writelines(f"{name} = {value!r}\n" for name, value in storage.items())
     Identity(node.admin.identity, node.key).save(folder / "admin.key")

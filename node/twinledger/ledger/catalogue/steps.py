@@ -87,6 +87,7 @@ class Step(Enum):
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
     MAKE_EVIDENCE = "twin evidence TWIN --to TIME --values NAMES --profile PROFILE"
+    MAKE_EVIDENCE_SINCE = "twin evidence TWIN --from TIME --profile PROFILE"
     VERIFY = "verify PROOF_FILE --chain-id CHAIN_ID"
     VERIFY_FROM_HEAD = "verify PROOF_FILE --trusted-head HEAD_FILE"
 

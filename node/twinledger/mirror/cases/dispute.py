@@ -12,6 +12,7 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import INT_MAX, Timestamp
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.untrusted import excerpt
@@ -271,9 +272,9 @@ def _no_excursion(scope: Scope, inputs: Inputs, alarms: list[_Alarm]) -> LedgerE
             " are recorded, so a limit may have changed since they were taken, or they came out of"
             " order"
         )
-        period = f"twinledger twin evidence {shlex.quote(twin_id)} --from {start}T00:00Z"
+        period = Step.MAKE_EVIDENCE_SINCE.inline(twin=twin_id, time=f"{start}T00:00Z")
         advice = (
-            f"`{period}` shows the alarm and the changes of the limit. Add `--to {end}T00:00Z"
+            f"{period} shows the alarm and the changes of the limit. Add `--to {end}T00:00Z"
             f" --alarm {shlex.quote(scope.request.alarm)}` to prove that day's readings."
         )
     return LedgerError(Code.BAD_REQUEST, detail, next_step=advice)

@@ -154,7 +154,7 @@ def test_an_alarm_that_the_readings_lack_is_explained_with_what_to_type(tmp_path
         trips.record(box, [(from_us + n * 600_000_000, it) for n, it in enumerate(values)])
         with pytest.raises(LedgerError, match="a limit may have changed") as caught:
             trips.evidence(box)
-    assert "`twinledger twin evidence box --from 2026-11-22T00:00Z`" in caught.value.next_step
+    assert "`twinledger twin evidence box --from 2026-11-22T00:00Z " in caught.value.next_step
 
 
 def test_a_period_that_cuts_the_excursion_says_so(trips, cases, answer):
