@@ -291,7 +291,9 @@ def test_the_first_screen_names_who_had_the_box_in_60_words_above_a_chart(tab, t
             assert len(above.split()) <= 60
             chart = tab.locator("#trip svg:visible")
             assert sum(map(chart.bounding_box().get, ("y", "height"))) <= size["height"]
-            assert chart.locator("text.limit").all_text_contents() == ["limit 8"]
+            assert chart.locator("text.limit").all_text_contents() == [
+                "\N{EN DASH} " * 2 + "limit 8"
+            ]
             assert chart.locator("text.held").all_text_contents() == legs
             assert not scrolls_sideways(tab)
 

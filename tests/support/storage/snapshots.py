@@ -8,6 +8,7 @@ from scripts.benchmark.chain import BLOCK_US, NODE, Chain
 from tests.support.execution import chain as memory
 from tests.support.execution.twin_traffic import MIXED_LIMITS
 from twinledger.consensus import EntryKind, Index
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.execution.results import Execution
 from twinledger.ledger.limits import Limits
 from twinledger.maintenance.backup_folder import BackupFolder
@@ -107,8 +108,8 @@ def taken(chain: Chain, out: Path) -> int:
 class Logged(memory.Chain):
     """A chain in memory that remembers its payloads and headers."""
 
-    def __init__(self, limits: Limits = MIXED_LIMITS) -> None:
-        super().__init__(limits)
+    def __init__(self, limits: Limits = MIXED_LIMITS, genesis: Genesis | None = None) -> None:
+        super().__init__(limits, genesis)
         self.entries: list[tuple[EntryKind, bytes]] = []
         self.blocks: list[Execution] = []
 

@@ -8,18 +8,22 @@ import pytest
 
 from scripts.benchmark.chain import NODE, Chain
 from tests.support.execution import chain as memory
+from tests.support.execution.contract_traffic import ContractTraffic, with_contracts
 from tests.support.execution.contracts import ruled, samples
+from tests.support.execution.custody_traffic import CustodyTraffic, loaded
 from tests.support.execution.fuzzing import execute
 from tests.support.execution.new_kinds import leaving_every_new_kind
-from tests.support.execution.protocol_2 import upgraded
+from tests.support.execution.protocol_2 import genesis_of_format_2, upgraded
 from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import MODEL, adopt, fired
 from tests.support.execution.second_edition_traffic import SecondEditionTraffic
+from tests.support.execution.transactions import passing
 from tests.support.execution.twin_traffic import mixed_blocks, populated
 from tests.support.ledger.wire import create, relate, retire, set_
 from tests.support.storage.snapshots import Logged, joined_by_snapshot
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
+from twinledger.consortium.governance.changes import ReleaseSignOffs, RemoveMember
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.receipt import EventKind
@@ -74,7 +78,7 @@ def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path,
         kinds |= join_and_audit(logged, tmp_path / str(seed), last=30)
         events |= {e.kind for done in logged.blocks for r in memory.judged(done) for e in r.events}
     absent = {kind.prefix for kind in TABLE.kinds} - kinds
-    others = (*NOT_OF_TWINS, b"allowance", b"skipped", *OF_PRIVATE_SERIES)
+    others = (*NOT_OF_TWINS, b"allowance", b"skipped", b"custody", b"released", *OF_PRIVATE_SERIES)
     assert not [prefix for prefix in absent if not prefix.startswith(others)]
     assert {EventKind.TWIN_MIGRATED, EventKind.COMMAND_ANSWERED, EventKind.RELATED} <= events
 
@@ -117,3 +121,21 @@ def test_so_it_does_with_private_series(tmp_path: Path):
     assert b"format 6, protocol 3\n" in (tmp_path / "0/b/folder").read_bytes()
     with DataFolder.open(tmp_path / "0/a") as folder:
         assert folder.snapshots.newest().manifest.format == 3
+
+
+@pytest.mark.slow
+def test_so_it_does_with_hand_overs(tmp_path: Path):
+    for payload in CustodyTraffic(logged := loaded(Logged), 0).blocks(60):
+        execute(logged, payload, EntryKind.BLOCK)
+    assert {b"custody/", b"custody-entry/"} <= join_and_audit(logged, tmp_path / "0", last=15)
+
+
+@pytest.mark.slow
+def test_so_it_does_with_protected_contracts_and_released_sign_offs(tmp_path: Path):
+    logged = with_contracts(Logged(genesis=genesis_of_format_2(names=("utility", "maker", "gone"))))
+    for change in (RemoveMember("gone"), ReleaseSignOffs("gone")):
+        passing(logged, change)
+    traffic = ContractTraffic(logged, 0)
+    for _ in range(40):
+        execute(logged, traffic.block(5), EntryKind.BLOCK)
+    assert b"released/" in join_and_audit(logged, tmp_path / "0", last=15)
