@@ -1,5 +1,6 @@
 """Writers and readers of a series for `custodian`, while the clinic's bed changes hands."""
 
+import asyncio
 from datetime import timedelta
 
 import pytest
@@ -8,6 +9,7 @@ from tests.integration.segments.writing.looking import refused, values
 from twinledger.client import Code, Permission
 from twinledger.client import operations as op
 from twinledger.client.private_series.transport import SegmentTransport
+from twinledger.connectors import Outbox, Reading
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -67,6 +69,38 @@ def test_a_running_batcher_follows_a_hand_over_that_overtakes_its_segment(
         batcher.add(twin, "pulse", 4, at=ago(4))
         batcher.add(twin, "pulse", 2, at=ago(2))
     assert legs(site, twin) == [[5, 4, 2], [5, 4], [2]]
+
+
+def test_a_carriers_running_outbox_gives_each_reading_to_its_leg(site, clinic, twin, ago, tmp_path):
+    clinic.access.grant(twin, "member:maker", [Permission.WRITE], path="telemetry")
+    hand(site, twin, "clinic", "maker", ago(5))
+    who = {
+        "profile": site.profile_file("maker/monitor"),
+        "identity": site.identity("maker/monitor"),
+    }
+
+    async def send():
+        async with Outbox(tmp_path / "outbox", **who, readers=["custodian"]) as outbox:
+            await outbox.put([Reading(twin, "pulse", ago(5), 5)])
+            await outbox.flush()
+            await asyncio.to_thread(hand, site, twin, "maker", "insurer", ago(3))
+            await outbox.put([Reading(twin, "pulse", ago(it), it) for it in (6, 4, 3, 2)])
+            await outbox.flush()
+            return outbox.status().problems
+
+    assert not asyncio.run(send())
+    assert legs(site, twin) == [[6, 5, 4, 3, 2], [3, 2], [5, 4]]
+
+
+@pytest.mark.parametrize("sender", ["clinic", "maker"])
+def test_an_import_gives_each_row_to_its_leg(site, clinic, twin, ago, tmp_path, sender):
+    clinic.access.grant(twin, "custodian", [Permission.WRITE], path="telemetry")
+    hand(site, twin, "clinic", "insurer", ago(5))
+    hand(site, twin, "insurer", "maker", ago(3))
+    rows = "".join(f"{ago(it).isoformat()},{it}\n" for it in (6, 5, 4, 3, 2))
+    (file := tmp_path / "trip.csv").write_text(f"time,pulse\n{rows}")
+    site.client(sender).imports.load(file, twin=twin, readers=["custodian"])
+    assert legs(site, twin) == [[6, 5, 4, 3, 2], [5, 4], [3, 2]]
 
 
 def test_sharing_keeps_the_custodian_and_a_private_value_refuses_it(site, clinic, twin, ago):
