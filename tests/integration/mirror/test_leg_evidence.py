@@ -1,7 +1,7 @@
 """A custodian's evidence from a private series has all of its own leg, and none of another's."""
 
 import struct
-from itertools import count
+from itertools import count, cycle
 
 import pytest
 import requests
@@ -21,6 +21,8 @@ pytestmark = [pytest.mark.full, pytest.mark.filterwarnings("ignore")]
 
 NINE_US = 1_772_442_000_000_000
 RULE = 'rule heavy for model "Lift" edition 2 when telemetry.load > 8 for 10m then raise overload'
+ARITHMETIC = """rule odd for model "Crane" edition 2
+    when abs(telemetry.load) > 8.0 for 10m then raise overload"""
 RIVALS = 77.125
 _NUMBERS = count()
 
@@ -36,6 +38,7 @@ def load_at(minute: int) -> float:
 def mirrors(tmp_path_factory):
     with companies(tmp_path_factory.mktemp("legs"), 2, protocol=3) as mirrors:
         write(mirrors[0], *adopted(parse_rule(RULE)))
+        write(mirrors[0], *adopted(parse_rule(ARITHMETIC)))
         yield mirrors
 
 
@@ -44,16 +47,16 @@ def record(mirror, twin_id, samples):
     as_admin(mirror, lambda it: it.twins.record(twin_id, timed))
 
 
-def rented(mirrors, twin_id, early=()):
+def rented(mirrors, twin_id, early=(), minutes=(30, 247), model="Lift"):
     """Makes a twin whose logger is read on return, apart from some `early` readings."""
     owner, carrier = mirrors
     reading = op.rule(f"member:{carrier.member}", [Permission.READ, Permission.WRITE])
-    write(owner, op.create_twin(twin_id, model="Lift"), op.put_rule(twin_id, reading))
+    write(owner, op.create_twin(twin_id, model=model), op.put_rule(twin_id, reading))
     write(owner, op.bind_series(twin_id, ["load"], ["custodian", f"member:{owner.member}"]))
     if early:
         record(owner, twin_id, early)
     authors = [it.layout.identity(it.admin) for it in mirrors]
-    for minute, (giver, receiver) in ((30, mirrors), (247, mirrors[::-1])):
+    for minute, (giver, receiver) in zip(minutes, cycle([mirrors, mirrors[::-1]])):
         time = Timestamp(NINE_US + minute * MINUTE_US)
         handing = op.hand_over(twin_id, giver.member, receiver.member, at=time)
         as_admin(owner, lambda it, handing=handing: it.submit(handing, authors=authors))
@@ -87,9 +90,27 @@ def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirr
 
     record(carrier, "lift", [(84.5, 5.0)])
     assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
+    record(carrier, "lift", [(72, 12.0)])  # the first overload again, as if it were the carrier's
+    assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
 
     rented(mirrors, "hoist", early=[(100, RIVALS)])
     text = verdict(verifiers, owner, carrier, "hoist")
     assert text.startswith("PROVEN IN PART")
     assert "may exist." in text
     assert "MISSING" not in text
+
+
+def test_the_time_between_two_legs_is_said_to_be_withheld(mirrors, verifiers):
+    owner, carrier = mirrors
+    rented(mirrors, "twice", minutes=(30, 60, 120, 200))
+    period = {"from": "2026-03-02T09:00Z", "to": "2026-03-02T13:00Z"}
+    text = verdict(verifiers, owner, carrier, "twice", **period)
+    assert f"WITHHELD: the readings of 60 minutes with {owner.member}." in text
+
+
+def test_a_stated_spell_that_goes_on_from_another_leg_counts_however_short(mirrors, verifiers):
+    owner, carrier = mirrors
+    rented(mirrors, "crane", minutes=(92, 200), model="Crane")
+    text = verdict(verifiers, owner, carrier, "crane")
+    assert "from 10:32 UTC on 2 March 2026 until 10:37: 5 minutes" in text
+    assert "EARLIER" in text

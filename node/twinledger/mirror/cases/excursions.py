@@ -1,9 +1,9 @@
 """Builds the evidence for an alarm. A verifier needs all of it, so nothing is cut for size."""
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, select
@@ -28,6 +28,7 @@ from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.custody import ENTRIES_MAX
 from twinledger.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
 from twinledger.proofs.clauses import Clause
+from twinledger.proofs.excursions.insertions import late_hours
 from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
 from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
 from twinledger.proofs.series.scope import Scope as Hours
@@ -47,8 +48,8 @@ from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 
 _RECORDINGS_MAX: Final = 6
 """Each costs a state, so of more only those at the excursion's ends get their authors."""
-_ENDINGS_MAX: Final = 4
-"""So many more episodes get the authors of their ends, if those are others or came late."""
+_DOUBTED_MAX: Final = 30
+"""So many more updates are proven, to name or to rule out an inserted reading."""
 _SALES_MAX: Final = 40
 _UPDATES_MAX: Final = 30
 """Of so many updates a file has the receipts, to prove that none is a further sale."""
@@ -117,8 +118,10 @@ class _Building:
 
     @property
     def _lost_us(self) -> set[int]:
-        """The times at which an episode only seems to end, because the readings are others'."""
-        return {each[0] for it in self._found.inputs.sources for each in it.lost}
+        """The times at which no reading ends an episode: the next are others', or it is retired."""
+        inputs = self._found.inputs
+        lost_us = {each[0] for it in inputs.sources for each in it.lost}
+        return lost_us | {inputs.end_us} if inputs.condition.has_samples else lost_us
 
     def _times_us(self) -> list[int]:
         return [us for us in self._layers[0].times_us if us >= self._period[0]]
@@ -238,8 +241,8 @@ class _Building:
             episodes = self._layers[1].episodes or self._layers[0].episodes
             times_us = [us for it in episodes[:1] for us in (it.peak_us or start_us, it.counted_us)]
             own = filter(None, (hours.get(us - us % HOUR_US) for us in (start_us, *times_us)))
-            versions = {min(versions), *(it.first_version for it in own), *self._endings()}
-        for version in sorted(versions):
+            versions = {min(versions), *(it.first_version for it in own)}
+        for version in sorted(versions | self._doubted()):
             if (update := self._update(version)) is None:
                 continue
             if first and version == first.first_version:
@@ -247,27 +250,30 @@ class _Building:
             if (piece := self._receipt(update)) and self._draft.add(piece, _RECEIPT_BYTES_MAX):
                 self._add_state(update.height, SERIES_PREFIX + self._series)
 
-    def _endings(self) -> list[int]:
-        """Returns the versions by which a verifier compares the authors of a start and an end."""
-        hours, update = self._hours, readable.updates(self._view, self._id).c
-        firsts = [it.first_version for it in hours.values()]
-        versions = {*firsts, *(it.last_version for it in hours.values())}
-        query = select(update.version, update.authors).where(update.version.in_(versions))
-        authors, times_us = dict(self._view.rows(query)), [us for us, _ in self._readings]
-        newest_us = accumulate(times_us, max)
-        unordered = {us for us, it in zip(times_us, newest_us, strict=True) if us < it}
-        least = dict(zip(reversed(hours), accumulate(reversed(firsts), min), strict=True))
-        pairs: dict[tuple[int, int], bool] = {}
+    def _doubted(self) -> set[int]:
+        """Returns the versions by which a verifier compares the authors of an episode."""
+        update = readable.updates(self._view, self._id).c
+        hours = {us: (it.first_version, it.last_version) for us, it in self._hours.items()}
+        hours = {us: it for us, it in hours.items() if self._hours[us].samples}
+        ends = {version for it in hours.values() for version in it}
+        query = select(update.version, update.authors).where(update.version.in_(ends))
+        authors, hours_us = dict(self._view.rows(query)), sorted(hours)
+        late_us = late_hours(hours, (us for us, _ in self._readings))
+        urgent, others = list[set[int]](), list[set[int]]()
         for it in self._layers[0].episodes:
-            start_us, end_us = (us - us % HOUR_US for us in (it.start_us, it.to_us))
-            if start_us in hours and end_us in hours:
-                pair = first, last = hours[start_us].first_version, hours[end_us].last_version
-                is_other = authors.get(first) != authors.get(last)
-                is_late = it.to_us in unordered or last > least.get(end_us + HOUR_US, last)
-                if is_other or is_late:
-                    pairs[pair] = is_other
-        chosen = sorted(pairs, key=lambda it: not pairs[it])[:_ENDINGS_MAX]
-        return [version for pair in chosen for version in pair]
+            first = bisect_left(hours_us, it.start_us - it.start_us % HOUR_US)
+            if not (own_us := hours_us[first : bisect_right(hours_us, it.counted_us)]):
+                continue
+            pair = {hours[own_us[0]][0], hours[own_us[-1]][1]}
+            if own_us[-1] == hours_us[-1] or len({authors.get(each) for each in pair}) > 1:
+                urgent.append(pair)
+            if late := [hours[us] for us in own_us if us in late_us]:
+                others.append(pair.union(*(range(a, b + 1)[: _DOUBTED_MAX + 1] for a, b in late)))
+        result = set[int]()
+        for versions in (*urgent[-1:], *urgent, *others):
+            if len(result | versions) <= _DOUBTED_MAX:
+                result |= versions
+        return result
 
     # Who had the twin.
 

@@ -141,7 +141,9 @@ VIEWS: Final = {
         (gap_us - CASE WHEN tail_us > 900000000 THEN tail_us ELSE 0 END) / 6e7 AS gap_minutes,
         confirmed, lasted, backlog = '' AS up_to_date
         FROM (SELECT e.*, t.rule_version, t.unit, t.backlog,
-            CASE WHEN e.state = 'held' AND e.readings > 0 AND e.end_us IN (
+            CASE WHEN e.state = 'held' AND (substr(t.peak_path, 1, 10) = 'telemetry/'
+                OR substr(t.peak_path, 1, 8) = 'related/'
+                AND replace(t.peak_path, '/telemetry/', '') <> t.peak_path) AND e.end_us IN (
                 (SELECT time_us FROM blocks WHERE height = nullif(t.until_height, 0)),
                 (SELECT max(block_time_us) FROM changes c
                     WHERE c.twin_id = e.twin_id AND c.key = 'retired' AND c.text = 'true'))

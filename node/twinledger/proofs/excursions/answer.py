@@ -13,10 +13,10 @@ from typing import Final
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import member_of
 from twinledger.proofs.clauses import SERIES
-from twinledger.proofs.excursions.endings import doubtful_endings
-from twinledger.proofs.excursions.episodes import GAP_US, Share, leg_at, shares_of, worst
+from twinledger.proofs.excursions.episodes import GAP_US, Episode, Share, leg_at, shares_of, worst
+from twinledger.proofs.excursions.insertions import Reason, insertions
 from twinledger.proofs.excursions.legs import OWNER, Leg
-from twinledger.proofs.excursions.result import Excursion, Figures
+from twinledger.proofs.excursions.result import Excursion, Figures, by_custodian
 from twinledger.proofs.wording.clauses import minutes, path_text
 from twinledger.proofs.wording.phrases import day, moment, name, plural, some, value
 from twinledger.twins.custody import CustodyKind
@@ -73,7 +73,7 @@ def _sentences(it: Excursion, length: int) -> Iterator[str]:
     else:
         yield _extent(it, figures, length)
         yield from _custodians(figures, length)
-        yield from _worse_spell(it, figures, length)
+    yield from _shorter_spells(it, figures, length)
     if it.recorded:
         yield _correction(it, length)
 
@@ -125,23 +125,39 @@ def _custodians(figures: Figures, length: int) -> Iterator[str]:
         yield from (_share(each, first.from_us) for each in shares[1:])
     else:
         yield f"{'First shown' if is_cut else begins} with {name(first.leg.custodian)}."
-        yield f"{_totals(figures, 2 if length == _TERSE else 3)}."
+        yield f"{_totals(figures.by_custodian, 2 if length == _TERSE else 3)}."
 
 
-def _worse_spell(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
-    """The chart would otherwise reach beyond the peak, with no word about it."""
-    peak = worst(it.judge, [figures.peak, *(each.peak for each in figures.shorter)])
-    if it.judge is None or peak == figures.peak:
+def _shorter_spells(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
+    """Names them unless they are a trifle. One good reading cuts an excursion into such spells."""
+    shorter, total_us = figures.shorter, sum(each.held_us for each in figures.shorter)
+    peak = worst(it.judge, [figures.peak, *(each.peak for each in shorter)]) if it.judge else None
+    is_worse = peak is not None and peak != figures.peak
+    is_trifle = figures.excursions and total_us < it.clause.duration_us and not _adjoins(figures)
+    if not shorter or (is_trifle and not is_worse):
         return
-    spell = next(each for each in figures.shorter if each.peak == peak)
-    holders = dict.fromkeys(name(each.leg.custodian) for each in shares_of(spell, it.legs))
-    who, count = some([*holders], 2), len(figures.shorter)
+    text = f", peak {value(peak)}" * is_worse
     if length == _TERSE:
-        yield f"Briefly {value(peak)}."
-    elif count == 1:
-        yield f"Also 1 shorter spell with {who}, peak {value(peak)}."
-    else:
-        yield f"Also {count:,} shorter spells, peak {value(peak)} with {who}."
+        yield f"Shorter spells: {minutes(total_us)}{text}."
+        return
+    held_us = _held_us(shorter, it.legs)
+    at_peak = _held_us([each for each in shorter if each.peak == peak], it.legs)
+    if is_worse and len(at_peak) < len(held_us):
+        text += f" with {some([*map(name, at_peak)], 2)}"
+    spells = plural(len(shorter), "shorter spell" if figures.excursions else "spell")
+    opening = f"Also {spells}" if figures.excursions else f"Too short for the clause, {spells}"
+    yield f"{opening}: {_totals(held_us, 2)}{text}."
+
+
+def _held_us(episodes: list[Episode], legs: list[Leg]) -> dict[str, int]:
+    return by_custodian(share for each in episodes for share in shares_of(each, legs))
+
+
+def _adjoins(figures: Figures) -> bool:
+    """Returns whether a shorter spell lies right beside an excursion."""
+    spells = [(each.start_us, each.until_us, True) for each in figures.shorter]
+    spells += [(each.start_us, each.until_us, False) for each in figures.excursions]
+    return any(a[2] != b[2] and b[0] - a[1] <= GAP_US for a, b in pairwise(sorted(spells)))
 
 
 def _holder(leg: Leg) -> str:
@@ -156,9 +172,9 @@ def _share(share: Share, first_us: int) -> str:
     return f"{name(share.leg.custodian)} {verb} at {when}: {held}."
 
 
-def _totals(figures: Figures, most: int) -> str:
+def _totals(held_us: dict[str, int], most: int) -> str:
     """If not all can be named, the largest are."""
-    totals = [*figures.by_custodian.items()]
+    totals = [*held_us.items()]
     if len(totals) > most:
         totals.sort(key=lambda each: -each[1])
     return some([f"{name(who)} {minutes(us)}" for who, us in totals], most)
@@ -178,7 +194,7 @@ def _correction(it: Excursion, length: int) -> str:
     if length == _TERSE:
         return f"CORRECTED to {minutes(current.held_us)}."
     peak = _peak(current) if length == _FULL else ""
-    left = f"{_totals(current, 2)}{peak}" if current.excursions else "no excursion"
+    left = f"{_totals(current.by_custodian, 2)}{peak}" if current.excursions else "no excursion"
     return f"{who} CORRECTED {count}, leaving {left}."
 
 
@@ -186,7 +202,7 @@ def _warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Yields only what could change who is named, or for how long."""
     yield from _custody_warnings(it, is_terse)
     yield from _reading_warnings(it, is_terse)
-    yield from _ending_warning(it, is_terse)
+    yield from _insertion_warning(it, is_terse)
     yield from _clause_warnings(it, is_terse)
 
 
@@ -220,22 +236,29 @@ def _reading_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
         yield f"NOT shown: the {minutes(times_us[0] - from_us)} before the first reading."
     if not it.readings.is_only_withheld:
         yield "Readings are MISSING." if is_terse else "Private readings are MISSING or disputed."
-    elif it.readings.gaps:
+    elif it.readings.gaps and not it.readings.withheld:
         yield f"{'Other readings' if is_terse else 'Readings for other companies'} may exist."
+    if periods := [Episode(each.from_us, each.to_us) for each in it.readings.withheld]:
+        held_us = _held_us(periods, it.legs)
+        who = "" if is_terse else f" with {some([*map(name, held_us)], 2)}"
+        yield f"WITHHELD: the readings of {minutes(sum(held_us.values()))}{who}."
 
 
-def _ending_warning(it: Excursion, is_terse: bool) -> Iterator[str]:
+def _insertion_warning(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Names the first, and prefers one whose author is proven."""
     episodes = [*it.current.excursions, *it.current.shorter] if it.judge else []
-    endings = sorted(doubtful_endings(it.readings, episodes), key=lambda each: not each.authors)
-    for time_us, authors, is_exact in endings[:1]:
+    found = sorted(insertions(it.readings, episodes), key=lambda each: not each.authors)
+    for reason, time_us, authors in found[:1]:
         when, who = _time(time_us, episodes[0].start_us), some([*map(name, authors)], 1)
-        if not authors:
+        if reason is Reason.UNNAMED:
+            unnamed = f"The author of the good reading at {when} is NOT shown."
+            yield "Author NOT shown." if is_terse else unnamed
+        elif reason is Reason.LATE:
             late = f"Readings around {when} were ADDED LATER"
             yield "Readings ADDED LATER." if is_terse else f"{late}, author not shown."
         elif is_terse:
             yield f"{who} ADDED readings."
-        elif is_exact:
+        elif reason is Reason.OTHER_END:
             yield f"The good reading at {when} is by ANOTHER author: {who}."
         else:
             yield f"Some readings around {when} are by ANOTHER author: {who}."

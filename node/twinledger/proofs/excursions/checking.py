@@ -6,6 +6,7 @@ touches the period's edge, and whether the version is shown to have bound the tw
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
@@ -200,7 +201,7 @@ def _episodes(
     as_recorded: bool,
 ) -> list[Episode]:
     if judge is None:
-        return _stated(claim, as_recorded=as_recorded)
+        return _stated(claim, readings, as_recorded=as_recorded)
     holes_us = sorted(it.from_us for it in readings.gaps if it.kind not in _WORDS_ONLY)
     samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
     episodes = scan(judge, samples, holes_us)
@@ -213,15 +214,21 @@ def _episodes(
     return episodes
 
 
-def _stated(claim: ExcursionClaim, *, as_recorded: bool) -> list[Episode]:
+def _stated(claim: ExcursionClaim, readings: Readings, *, as_recorded: bool) -> list[Episode]:
     own = [it for it in claim.stated if it.as_recorded == as_recorded]
     times_us: Sequence[int] = [us for it in own for us in (it.start_us, it.until_us)]
     is_ordered = all(a <= b for a, b in pairwise([claim.from_us, *times_us, claim.to_us]))
     require(is_ordered and len(own) <= STATED_MAX, "its stated figures are not of its period")
+    # The first reading after a withheld period may go on with an episode of that period.
+    edges_us, read_us = {claim.from_us}, sorted(us for us, _ in readings.current)
+    shortened_us = [readings.from_us] * (readings.from_us > claim.from_us)
+    for edge_us in (*shortened_us, *(it.to_us for it in readings.withheld)):
+        at = bisect_left(read_us, edge_us)
+        edges_us.update([edge_us, *read_us[at : at + 1]])
     return [
         Episode(
             *(it.start_us, it.until_us, None, it.is_open, it.peak),
-            is_cut_before=it.start_us == claim.from_us,
+            is_cut_before=it.start_us in edges_us,
         )
         for it in own
     ]

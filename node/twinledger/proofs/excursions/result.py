@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -77,10 +78,7 @@ class Figures(NamedTuple):
     @property
     def by_custodian(self) -> dict[str, int]:
         """The same for each custodian, in the order of their first shares."""
-        totals: dict[str, int] = {}
-        for it in self.shares:
-            totals[it.leg.custodian] = totals.get(it.leg.custodian, 0) + it.held_us
-        return totals
+        return by_custodian(self.shares)
 
     def to_json(self) -> dict[str, Any]:
         """Returns the facts for programs."""
@@ -92,6 +90,14 @@ class Figures(NamedTuple):
             "began_with": self.shares[0].leg.custodian if self.shares else None,
             "by_custodian": self.by_custodian,
         }
+
+
+def by_custodian(shares: Iterable[Share]) -> dict[str, int]:
+    """Returns the time of each custodian, in the order of their first shares."""
+    totals: dict[str, int] = {}
+    for it in shares:
+        totals[it.leg.custodian] = totals.get(it.leg.custodian, 0) + it.held_us
+    return totals
 
 
 def _episode_json(it: Episode) -> dict[str, Any]:

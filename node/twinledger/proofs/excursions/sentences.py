@@ -158,7 +158,7 @@ def _readings(it: Excursion) -> Iterator[str]:
     computed = " This verifier computed the figures from them." * (it.judge is not None)
     yield f"The file has {which} of {name(it.claim.series)} {_period(it)}.{computed}"
     if (readings.from_us, readings.to_us) != (it.claim.from_us, it.claim.to_us):
-        yield "The rest of those hours is for other readers, and this file says nothing about it."
+        yield "The rest of those hours is private and withheld. This file says nothing about it."
     yield from _devices(it)
     yield from (f"GAP: {each}" for each in readings.gaps[:_LISTED_MAX])
     if readings.private:

@@ -122,20 +122,89 @@ def test_a_good_reading_that_another_author_inserted_is_named(trips, answer, mon
     assert "ADDED LATER" in answer(trips.evidence(box, *period))
 
 
-def test_a_logger_that_sends_its_readings_out_of_order_casts_no_doubt(trips, answer):
-    box, times_us = trips.carried("backlog"), range(at("09:00"), at("12:00"), 5 * MINUTE_US)
-    samples = [(us, 12 if at("10:10") <= us < at("10:45") else 5) for us in times_us]
-    trips.record(box, samples[::2])
-    trips.record(box, samples[1::2])
+def shared(trips, box, start, end):
+    """Returns the readings of a box whose series polar may write too."""
+    trips.carried(box)
+    trips.run(op.put_rule(box, op.rule("member:polar", [Permission.WRITE], path="telemetry")))
+    times_us = range(at("07:00"), at("14:00"), 5 * MINUTE_US)
+    return [(us, 12 if at(start) <= us < at(end) else 5) for us in times_us]
+
+
+def test_a_late_reading_of_the_logger_does_not_hide_an_inserted_one(trips, answer):
+    samples = shared(trips, "covered", "09:35", "10:20")
+    trips.record("covered", [it for it in samples if it[0] != at("09:05")])
+    trips.record("covered", [(at("09:59"), 5)], by=admin("polar"))
+    trips.record("covered", [(at("09:05"), 5)])
+    text = answer(trips.evidence("covered", at("07:00"), at("14:00")))
+    assert "2 spells: polar 24 minutes and swift 20 minutes, peak 12.0." in text
+    assert "ADDED LATER" in text
+
+
+def test_an_end_in_the_last_hour_is_in_doubt_without_its_author(trips, answer, monkeypatch):
+    trips.record("last", shared(trips, "last", "09:35", "10:25"))
+    trips.record("last", [(at("09:59"), 5)], by=admin("polar"))
+    leg = at("08:00"), at("10:00")
+    assert "polar/admin" in answer(trips.evidence("last", *leg))
+    monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
+    assert re.search("(?i)author (of .* 09:59 is )?NOT shown", answer(trips.evidence("last", *leg)))
+
+
+def test_warm_readings_that_join_two_spells_are_in_doubt(trips, answer):
+    samples = shared(trips, "joined", "10:40", "12:20")
+    between_us = range(at("11:00"), at("12:00"), 5 * MINUTE_US)
+    trips.record("joined", [(us, 5 if us in between_us else it) for us, it in samples])
+    trips.record("joined", [(us, 12) for us in between_us], by=admin("polar"))
+    assert "Readings around 11:00 were ADDED LATER" in answer(trips.evidence("joined"))
+
+
+@pytest.mark.parametrize("order", ["interleaved", "newest first", "live, with one late"])
+def test_a_logger_that_sends_its_readings_out_of_order_casts_no_doubt(trips, answer, order):
+    box = f"backlog-{order[0]}"
+    samples = shared(trips, box, "10:40", "11:15")[36:72]
+    for batch in {
+        "interleaved": [samples[first::3] for first in range(3)],
+        "newest first": [samples[first : first + 6] for first in range(30, -1, -6)],
+        "live, with one late": [[samples[it]] for it in (*range(9), *range(10, 15), 9, 15, 16)],
+    }[order]:
+        trips.record(box, batch)
     assert answer(trips.evidence(box)).endswith("swift had it the whole time.")
+
+
+@pytest.mark.parametrize(
+    ("spells", "ending"),
+    [
+        ([("08:30", "08:35")], "swift had it the whole time."),
+        ([("09:35", "09:55")], "whole time. Also 1 shorter spell: polar 20 minutes."),
+        ([("08:10", "08:30"), ("09:00", "09:20")], "Also 2 shorter spells: polar 40 minutes."),
+    ],
+)
+def test_shorter_spells_are_named_if_they_adjoin_or_add_up(trips, answer, spells, ending):
+    trips.log(box := trips.carried(f"short-{len(ending)}"), *spells, ("10:00", "11:00"))
+    assert answer(trips.evidence(box, at("08:00"), at("13:00"))).endswith(ending)
 
 
 def test_a_shorter_spell_is_named_if_it_has_the_worst_value(trips, answer):
     trips.log(trips.carried("spike"), ("10:40", "11:30"))
     trips.record("spike", [(at("09:01"), 60)])
-    assert answer(trips.evidence("spike", at("08:00"), at("13:00"))).endswith(
-        "peak 14.2. swift had it the whole time. Also 1 shorter spell with polar, peak 60.0."
-    )
+    spell = "spell: polar 4 minutes, peak 60.0."
+    whole = answer(trips.evidence("spike", at("08:00"), at("13:00")))
+    assert whole.endswith(f"peak 14.2. swift had it the whole time. Also 1 shorter {spell}")
+    leg = answer(trips.evidence("spike", at("08:00"), at("10:00")))
+    assert leg.endswith(f"in 25 readings. Too short for the clause, 1 {spell}")
+
+
+@pytest.mark.parametrize("left", ["telemetry.temperature", "abs(telemetry.temperature)"])
+def test_a_retirement_does_not_end_an_excursion(tmp_path, left):
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        box = trips.box("box", f"{left} > reported.limit for 30m", limit=8)
+        from_us = trips.now_us - trips.now_us % HOUR_US + HOUR_US
+        trips.wait_until(from_us + 65 * MINUTE_US)
+        trips.record(box, [(from_us + n * 10 * MINUTE_US, 5 if n < 2 else 14) for n in range(7)])
+        trips.wait_until(from_us + 100 * MINUTE_US)
+        trips.run(op.retire_twin(box))
+        found = facts(trips.evidence(box))
+    assert "at least 40 minutes" in found["answer"]
+    assert found["computed"] == ("abs" not in left)
 
 
 def test_a_correction_that_changes_only_the_peak_says_so(trips, answer):

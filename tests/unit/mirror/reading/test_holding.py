@@ -17,6 +17,7 @@ from tests.support.mirror.episodes import at
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.inputs.steps import Steps
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import exposure
@@ -128,6 +129,19 @@ def test_the_time_after_a_last_warm_reading_counts_for_nobody_when_the_rule_ends
     assert [it.held_us for it in spells if not it.not_checked] == [15 * MINUTE_US]
     assert public.rows(recipes()[1]) == [("utility", 15)]
     assert public.rows("SELECT gaps, gap_minutes FROM v_episodes") == [(0, 0)]
+
+
+@pytest.mark.parametrize("ending", [op.retire_twin("box"), op.disable_rule("utility/rule")])
+def test_a_limit_that_is_lowered_after_the_last_reading_gives_no_minutes(public, ending):
+    public.adopt("when telemetry.heat > reported.limit for 10m then raise warm")
+    public.run(op.update_twin("box", set={"limit": 20}, observed_at=Timestamp(at(-5))))
+    public.send([(0, 4.0), (25, 10.0)])
+    public.run(op.update_twin("box", set={"limit": 8}, observed_at=Timestamp(at(28))))
+    public.hand(30)
+    public.run(ending)
+    public.settle()
+    assert public.query(exposure.time_out_of_range, "utility/rule").held_us == 0
+    assert public.rows("SELECT minutes, gaps FROM v_episodes WHERE state = 'held'") == [(0, 0)]
 
 
 @pytest.mark.parametrize(

@@ -8,16 +8,19 @@
 import { natural } from "../core/bytes.js";
 import { memberOf, partition } from "../core/names.js";
 import { SERIES } from "../verify/excursions/clause.js";
-import { doubtfulEndings } from "../verify/excursions/endings.js";
 import {
+  begun,
+  custodiansOf,
   GAP_US,
   greatest,
   least,
   legAt,
+  lengthOf,
   sharesOf,
   sum,
   worst,
 } from "../verify/excursions/episodes.js";
+import { insertions } from "../verify/excursions/insertions.js";
 import {
   type CheckedExcursion,
   type Episode,
@@ -90,8 +93,8 @@ function* sentences(it: CheckedExcursion, length: Length): Generator<string> {
   if (first && share) {
     yield extent(it, figures, first, length);
     yield* custodians(figures, first, share, length);
-    yield* worseSpell(it, figures, length);
   } else yield noExcursion(it);
+  yield* shorterSpells(it, figures, length);
   if (it.recorded) yield correction(it, length);
 }
 
@@ -138,21 +141,42 @@ function* custodians(
     yield* shares.slice(1).map((each) => shareSentence(each, first.fromUs));
   } else {
     yield `${isCutBefore ? "First shown" : "It began"} with ${name(first.leg.custodian)}.`;
-    yield `${totals(figures, length === "terse" ? 2 : 3)}.`;
+    yield `${totals(byCustodian, length === "terse" ? 2 : 3)}.`;
   }
 }
 
-/** The chart would otherwise reach beyond the peak, with no word about it. */
-function* worseSpell(it: CheckedExcursion, figures: Figures, length: Length): Generator<string> {
-  const { shorter } = figures;
-  const peak = worst(it.judge, [figures.peak, ...shorter.map((each) => each.peak)]);
-  const spell = shorter.find((each) => each.peak === peak);
-  if (!it.judge || !spell || peak === figures.peak) return;
-  const holders = new Set(sharesOf(spell, it.legs).map((each) => name(each.leg.custodian)));
-  const who = some([...holders], 2);
-  if (length === "terse") yield `Briefly ${value(peak)}.`;
-  else if (shorter.length === 1) yield `Also 1 shorter spell with ${who}, peak ${value(peak)}.`;
-  else yield `Also ${grouped(shorter.length)} shorter spells, peak ${value(peak)} with ${who}.`;
+/** Names them unless they are a trifle. One good reading cuts an excursion into such spells. */
+function* shorterSpells(it: CheckedExcursion, figures: Figures, length: Length): Generator<string> {
+  const { shorter, excursions } = figures;
+  const totalUs = sum(shorter.map(lengthOf));
+  const peak = it.judge && worst(it.judge, [figures.peak, ...shorter.map((each) => each.peak)]);
+  const isWorse = peak !== null && peak !== figures.peak;
+  const isTrifle = excursions.length && totalUs < it.clause.durationUs && !adjoins(figures);
+  if (!shorter.length || (isTrifle && !isWorse)) return;
+  let text = isWorse ? `, peak ${value(peak)}` : "";
+  if (length === "terse") {
+    yield `Shorter spells: ${minutes(totalUs)}${text}.`;
+    return;
+  }
+  const heldUs = custodiansOf(shorter.flatMap((each) => sharesOf(each, it.legs)));
+  const worstOnes = shorter.filter((each) => each.peak === peak);
+  const atPeak = custodiansOf(worstOnes.flatMap((each) => sharesOf(each, it.legs)));
+  if (isWorse && atPeak.size < heldUs.size)
+    text += ` with ${some([...atPeak.keys()].map(name), 2)}`;
+  const opening = excursions.length
+    ? `Also ${plural(shorter.length, "shorter spell")}`
+    : `Too short for the clause, ${plural(shorter.length, "spell")}`;
+  yield `${opening}: ${totals(heldUs, 2)}${text}.`;
+}
+
+/** Returns whether a shorter spell lies right beside an excursion. */
+function adjoins({ shorter, excursions }: Figures): boolean {
+  const short = new Set(shorter);
+  const all = [...shorter, ...excursions].sort((one, other) => natural(one.startUs, other.startUs));
+  return all.some((one, at) => {
+    const next = all[at + 1];
+    return next && short.has(one) !== short.has(next) && next.startUs - one.untilUs <= GAP_US;
+  });
 }
 
 function holder({ custodian, kind }: Leg): string {
@@ -167,7 +191,7 @@ function shareSentence({ leg, fromUs, heldUs, isStart }: Share, firstUs: bigint)
 }
 
 /** If not all can be named, the largest are. */
-function totals({ byCustodian }: Figures, most: number): string {
+function totals(byCustodian: ReadonlyMap<string, bigint>, most: number): string {
   const all = [...byCustodian];
   if (all.length > most) all.sort((one, other) => natural(other[1], one[1]));
   return some(
@@ -194,7 +218,7 @@ function correction(it: CheckedExcursion, length: Length): string {
   }
   if (length === "terse") return `CORRECTED to ${minutes(current.heldUs)}.`;
   const left = current.excursions.length
-    ? totals(current, 2) + (length === "full" ? peakPhrase(current) : "")
+    ? totals(current.byCustodian, 2) + (length === "full" ? peakPhrase(current) : "")
     : "no excursion";
   return `${who} CORRECTED ${count}, leaving ${left}.`;
 }
@@ -203,7 +227,7 @@ function correction(it: CheckedExcursion, length: Length): string {
 function* warnings(it: CheckedExcursion, isTerse: boolean): Generator<string> {
   yield* custodyWarnings(it, isTerse);
   yield* readingWarnings(it, isTerse);
-  yield* endingWarning(it, isTerse);
+  yield* insertionWarning(it, isTerse);
   yield* clauseWarnings(it, isTerse);
 }
 
@@ -246,24 +270,36 @@ function* readingWarnings(it: CheckedExcursion, isTerse: boolean): Generator<str
   }
   if (!isOnlyWithheld(it.readings)) {
     yield isTerse ? "Readings are MISSING." : "Private readings are MISSING or disputed.";
-  } else if (it.readings.gaps.length) {
+  } else if (it.readings.gaps.length && !it.readings.withheld.length) {
     yield `${isTerse ? "Other readings" : "Readings for other companies"} may exist.`;
+  }
+  const periods = it.readings.withheld.map((at) => ({
+    ...begun(at.fromUs, null),
+    untilUs: at.toUs,
+  }));
+  if (periods.length) {
+    const heldUs = custodiansOf(periods.flatMap((each) => sharesOf(each, it.legs)));
+    const who = isTerse ? "" : ` with ${some([...heldUs.keys()].map(name), 2)}`;
+    yield `WITHHELD: the readings of ${minutes(sum([...heldUs.values()]))}${who}.`;
   }
 }
 
 /** Names the first, and prefers one whose author is proven. */
-function* endingWarning(it: CheckedExcursion, isTerse: boolean): Generator<string> {
+function* insertionWarning(it: CheckedExcursion, isTerse: boolean): Generator<string> {
   const episodes = it.judge ? [...it.current.excursions, ...it.current.shorter] : [];
-  const endings = doubtfulEndings(it.readings, episodes);
-  const [ending, first] = [endings.find((each) => each.authors.length) ?? endings[0], episodes[0]];
-  if (!ending || !first) return;
-  const [when, who] = [time(ending.timeUs, first.startUs), some(ending.authors.map(name), 1)];
-  if (!ending.authors.length) {
+  const all = insertions(it.readings, episodes);
+  const [found, first] = [all.find((each) => each.authors.length) ?? all[0], episodes[0]];
+  if (!found || !first) return;
+  const [when, who] = [time(found.timeUs, first.startUs), some(found.authors.map(name), 1)];
+  if (found.reason === "unnamed") {
+    yield isTerse ? "Author NOT shown." : `The author of the good reading at ${when} is NOT shown.`;
+  } else if (found.reason === "late") {
     const late = `Readings around ${when} were ADDED LATER`;
     yield isTerse ? "Readings ADDED LATER." : `${late}, author not shown.`;
   } else if (isTerse) yield `${who} ADDED readings.`;
-  else if (ending.isExact) yield `The good reading at ${when} is by ANOTHER author: ${who}.`;
-  else yield `Some readings around ${when} are by ANOTHER author: ${who}.`;
+  else if (found.reason === "other end") {
+    yield `The good reading at ${when} is by ANOTHER author: ${who}.`;
+  } else yield `Some readings around ${when} are by ANOTHER author: ${who}.`;
 }
 
 /** A first version that came after the readings is ordinary for imported history. */

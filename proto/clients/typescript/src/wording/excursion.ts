@@ -145,7 +145,7 @@ function* readingSentences(it: CheckedExcursion): Generator<string> {
   const computed = it.judge ? " This verifier computed the figures from them." : "";
   yield `The file has ${which} of ${name(it.series)} ${period(it)}.${computed}`;
   if (it.readings.fromUs !== it.fromUs || it.readings.toUs !== it.toUs) {
-    yield "The rest of those hours is for other readers, and this file says nothing about it.";
+    yield "The rest of those hours is private and withheld. This file says nothing about it.";
   }
   yield* devices(it);
   yield* gaps.slice(0, LISTED_MAX).map((each) => `GAP: ${describeGap(each)}`);

@@ -198,7 +198,7 @@ function episodesOf(
   judge: Judge | null,
   asRecorded: boolean,
 ): Episode[] {
-  if (!judge) return stated(claim, asRecorded);
+  if (!judge) return stated(claim, readings, asRecorded);
   // The other gaps put readings in doubt, but leave none out that count.
   const holes = readings.gaps.filter(({ kind }) => kind !== "refused" && kind !== "disputed");
   const samples = asRecorded ? readings.asRecorded : readings.current;
@@ -215,13 +215,23 @@ function episodesOf(
   }));
 }
 
-function stated({ stated: all, fromUs, toUs }: Claim, asRecorded: boolean): Episode[] {
+function stated(
+  { stated: all, fromUs, toUs }: Claim,
+  readings: Readings,
+  asRecorded: boolean,
+): Episode[] {
   const own = all.filter((it) => it.asRecorded === asRecorded);
   const timesUs = [fromUs, ...own.flatMap((it) => [it.startUs, it.untilUs]), toUs];
   const isOrdered = isAscending(timesUs, (one, other) => natural(one, other) || -1);
   need(isOrdered && own.length <= STATED_MAX, "its stated figures are not of its period");
+  // The first reading after a withheld period may go on with an episode of that period.
+  const readUs = readings.current.map((it) => it.timeUs).sort(natural);
+  const shortenedUs = readings.fromUs > fromUs ? [readings.fromUs] : [];
+  const endsUs = [...shortenedUs, ...readings.withheld.map((it) => it.toUs)];
+  const nextUs = endsUs.map((endUs) => readUs.find((it) => it >= endUs));
+  const edgesUs = new Set([fromUs, ...endsUs, ...nextUs]);
   return own.map(({ startUs, untilUs, isOpen, peak }) => ({
     ...begun(startUs, null),
-    ...{ untilUs, isOpen, peak, isCutBefore: startUs === fromUs },
+    ...{ untilUs, isOpen, peak, isCutBefore: edgesUs.has(startUs) },
   }));
 }

@@ -100,6 +100,15 @@ export function sharesOf({ startUs, untilUs, gaps }: Episode, legs: readonly Leg
   });
 }
 
+/** Returns the time of each custodian, in the order of their first shares. */
+export function custodiansOf(shares: readonly Share[]): Map<string, bigint> {
+  const totals = new Map<string, bigint>();
+  for (const { leg, heldUs } of shares) {
+    totals.set(leg.custodian, (totals.get(leg.custodian) ?? 0n) + heldUs);
+  }
+  return totals;
+}
+
 /** Sorts out the episodes that count. Under `in total` all do. */
 export function figuresOf(
   episodes: readonly Episode[],
@@ -111,10 +120,7 @@ export function figuresOf(
     inTotal || lengthOf(it) >= durationUs || it.isCutBefore || it.isOpen;
   const excursions = episodes.filter(counts);
   const shares = excursions.flatMap((it) => sharesOf(it, legs));
-  const byCustodian = new Map<string, bigint>();
-  for (const { leg, heldUs } of shares) {
-    byCustodian.set(leg.custodian, (byCustodian.get(leg.custodian) ?? 0n) + heldUs);
-  }
+  const byCustodian = custodiansOf(shares);
   const peak = worst(
     judge,
     excursions.map((it) => it.peak),
