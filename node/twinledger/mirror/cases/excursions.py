@@ -260,7 +260,7 @@ class _Building:
         authors, hours_us = dict(self._view.rows(query)), sorted(hours)
         late_us = late_hours(hours, (us for us, _ in self._readings))
         urgent, others = list[set[int]](), list[set[int]]()
-        for it in self._layers[0].episodes:
+        for it in (each for layer in reversed(self._layers) for each in layer.episodes):
             first = bisect_left(hours_us, it.start_us - it.start_us % HOUR_US)
             if not (own_us := hours_us[first : bisect_right(hours_us, it.counted_us)]):
                 continue

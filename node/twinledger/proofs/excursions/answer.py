@@ -129,12 +129,11 @@ def _custodians(figures: Figures, length: int) -> Iterator[str]:
 
 
 def _shorter_spells(it: Excursion, figures: Figures, length: int) -> Iterator[str]:
-    """Names them unless they are a trifle. One good reading cuts an excursion into such spells."""
+    """A few good readings cut an excursion into such spells, so they are always named."""
     shorter, total_us = figures.shorter, sum(each.held_us for each in figures.shorter)
     peak = worst(it.judge, [figures.peak, *(each.peak for each in shorter)]) if it.judge else None
     is_worse = peak is not None and peak != figures.peak
-    is_trifle = figures.excursions and total_us < it.clause.duration_us and not _adjoins(figures)
-    if not shorter or (is_trifle and not is_worse):
+    if not shorter:
         return
     text = f", peak {value(peak)}" * is_worse
     if length == _TERSE:
@@ -151,13 +150,6 @@ def _shorter_spells(it: Excursion, figures: Figures, length: int) -> Iterator[st
 
 def _held_us(episodes: list[Episode], legs: list[Leg]) -> dict[str, int]:
     return by_custodian(share for each in episodes for share in shares_of(each, legs))
-
-
-def _adjoins(figures: Figures) -> bool:
-    """Returns whether a shorter spell lies right beside an excursion."""
-    spells = [(each.start_us, each.until_us, True) for each in figures.shorter]
-    spells += [(each.start_us, each.until_us, False) for each in figures.excursions]
-    return any(a[2] != b[2] and b[0] - a[1] <= GAP_US for a, b in pairwise(sorted(spells)))
 
 
 def _holder(leg: Leg) -> str:
@@ -246,22 +238,24 @@ def _reading_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
 
 def _insertion_warning(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Names the first, and prefers one whose author is proven."""
-    episodes = [*it.current.excursions, *it.current.shorter] if it.judge else []
-    found = sorted(insertions(it.readings, episodes), key=lambda each: not each.authors)
-    for reason, time_us, authors in found[:1]:
-        when, who = _time(time_us, episodes[0].start_us), some([*map(name, authors)], 1)
+    layers = [[*each.excursions, *each.shorter] for each in (it.current, it.recorded) if each]
+    found = [each for layer in layers if it.judge for each in insertions(it.readings, layer)]
+    for reason, time_us, usual, others in sorted(found, key=lambda each: not each.others)[:1]:
+        when = _time(time_us, next(each.start_us for layer in layers for each in layer))
+        who = some([*map(name, others)], 1)
+        both = f"SEVERAL authors: {some([*map(name, usual)], 1)} and {who}."
         if reason is Reason.UNNAMED:
-            unnamed = f"The author of the good reading at {when} is NOT shown."
-            yield "Author NOT shown." if is_terse else unnamed
+            unnamed = f"Readings around {when} are NOT shown to have one author."
+            yield "Authors NOT shown." if is_terse else unnamed
         elif reason is Reason.LATE:
-            late = f"Readings around {when} were ADDED LATER"
+            late = f"Readings of the {when} hour were ADDED LATER"
             yield "Readings ADDED LATER." if is_terse else f"{late}, author not shown."
         elif is_terse:
-            yield f"{who} ADDED readings."
+            yield both
         elif reason is Reason.OTHER_END:
             yield f"The good reading at {when} is by ANOTHER author: {who}."
         else:
-            yield f"Some readings around {when} are by ANOTHER author: {who}."
+            yield f"Readings around {when} have {both}"
 
 
 def _clause_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.excursions.episodes import Episode
 from twinledger.proofs.excursions.readings import Readings
+from twinledger.twins.series.range_totals import Totals
 
 
 class Reason(Enum):
@@ -23,19 +24,20 @@ class Reason(Enum):
     OTHER_END = auto()
     """Other authors recorded the good reading that ends it."""
     OTHERS = auto()
-    """They recorded some readings around that time."""
+    """The readings around that time have several authors."""
     LATE = auto()
     """Readings came after newer ones, and the file does not show whose."""
     UNNAMED = auto()
-    """It ends in the last hour, of which no later one shows the order, and by an unknown author."""
+    """It ends in the last hour, whose order no later one shows, and an author is unknown."""
 
 
 class Insertion(NamedTuple):
-    """A reading that is in doubt, with the other authors if they are proven."""
+    """A time that is in doubt, with the authors of the episode and the others, if proven."""
 
     reason: Reason
     time_us: int
-    authors: tuple[str, ...] = ()
+    usual: tuple[str, ...] = ()
+    others: tuple[str, ...] = ()
 
 
 def insertions(readings: Readings, episodes: list[Episode]) -> Iterator[Insertion]:
@@ -69,6 +71,10 @@ def _hour_of(time_us: int) -> int:
     return time_us - time_us % HOUR_US
 
 
+def _without(authors: tuple[str, ...], usual: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(who for who in authors if who not in usual)
+
+
 class _Private:
     """The private readings that have authors. A sealed one has none."""
 
@@ -83,9 +89,9 @@ class _Private:
         times_us = self._times_us
         own = self._signed[bisect_left(times_us, it.start_us) : bisect_right(times_us, it.until_us)]
         found = [
-            Insertion(Reason.OTHERS, time_us, others)
+            Insertion(Reason.OTHERS, time_us, own[0][1], others)
             for time_us, authors in own
-            if (others := tuple(who for who in authors if who not in own[0][1]))
+            if (others := _without(authors, own[0][1]))
         ]
         if found and found[-1].time_us == it.until_us and not it.is_open:
             yield found[-1]._replace(reason=Reason.OTHER_END)
@@ -103,14 +109,16 @@ class _Public:
         versions = {us: (it.first_version, it.last_version) for us, it in self._hours.items()}
         self._late_us = sorted(late_hours(versions, times_us))
         self._last_us = {_hour_of(us): us for us in times_us}
+        self._usual = self._by(min((it[0] for it in versions.values()), default=0))
         self._final = max(episodes, key=attrgetter("start_us"), default=None)
 
     def _by(self, version: int) -> tuple[str, ...]:
         recording = self._readings.recordings.get(version)
         return recording.authors if recording else ()
 
-    def _is_all_by(self, hour_us: int, authors: tuple[str, ...]) -> bool:
-        hour = self._hours[hour_us]
+    def _is_all_by(self, hour_us: int) -> bool:
+        """Returns whether an hour is all by those who made the period's first recording."""
+        hour, authors = self._hours[hour_us], self._usual
         return all(
             it in self._readings.other_versions or (self._by(it) and {*self._by(it)} <= {*authors})
             for it in range(hour.first_version, hour.last_version + 1)
@@ -123,16 +131,25 @@ class _Public:
         if not (opening and closing):
             return
         warm, ending = self._by(opening.first_version), self._by(closing.last_version)
-        if warm and (others := tuple(who for who in ending if who not in warm)):
+        own_us = late_us[bisect_left(late_us, first_us) : bisect_right(late_us, last_us)]
+        doubted_us = [us for us in own_us if not (ending and self._is_all_by(us))]
+        if warm and (others := _without(ending, warm)):
             is_last = self._last_us[last_us] == it.until_us and not closing.corrections
             is_end = not it.is_open and (is_last or closing.first_version == closing.last_version)
-            yield Insertion(Reason.OTHER_END if is_end else Reason.OTHERS, it.until_us, others)
-            return
-        own_us = late_us[bisect_left(late_us, first_us) : bisect_right(late_us, last_us)]
-        if doubted_us := [us for us in own_us if not (ending and self._is_all_by(us, warm))]:
-            time_us = it.until_us if doubted_us[-1] == last_us else max(doubted_us[-1], it.start_us)
-            yield Insertion(Reason.LATE, time_us)
-            return
-        is_named = (warm and ending) or opening.first_version == closing.last_version
-        if it is self._final and not (it.is_open or is_named) and last_us == max(self._hours):
+            reason = Reason.OTHER_END if is_end else Reason.OTHERS
+            yield Insertion(reason, it.until_us, warm, others)
+        elif doubted_us and self._usual and (others := _without(warm, self._usual)):
+            yield Insertion(Reason.OTHERS, it.start_us, self._usual, others)
+        elif doubted_us:
+            yield Insertion(Reason.LATE, doubted_us[-1])
+        elif it is self._final and self._is_unnamed(it, opening, closing):
             yield Insertion(Reason.UNNAMED, it.until_us)
+
+    def _is_unnamed(self, it: Episode, opening: Totals, closing: Totals) -> bool:
+        """Nothing was inserted afterwards if its beginning and its end came in one block."""
+        versions = opening.first_version, closing.last_version
+        if it.is_open or closing.from_us < max(self._hours) or versions[0] == versions[1]:
+            return False
+        first, last = map(self._readings.recordings.get, versions)
+        is_shown = first and last and (first.height == last.height or all(map(self._by, versions)))
+        return not is_shown

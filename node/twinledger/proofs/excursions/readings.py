@@ -60,7 +60,7 @@ class Readings:
         corrections: The public ones by hour and revision, then the private ones.
         hours: The totals of each hour with public samples.
         recordings: Those that the file proves, by the twin's version.
-        other_versions: The versions that a receipt shows to have recorded no sample.
+        other_versions: The versions that a receipt shows to have recorded no sample of the series.
         private: The private part.
         gaps: Those of the private part. The file lists the public samples by themselves.
         withheld: Those of them that are periods of other readers.
@@ -189,6 +189,8 @@ def _recordings(records: Records, key: str) -> Iterator[tuple[int, Recording]]:
             authors: tuple[str, ...] = ()
             if state and key in state.leaves and not event.effect:
                 origin = Origin.read(state.leaves[key]["origin"])
+                if origin.height < header.height:  # it recorded another series
+                    continue
                 authors = origin.authors if origin.transaction_id == transaction_id else ()
             yield event.version, Recording(header.height, authors)
 

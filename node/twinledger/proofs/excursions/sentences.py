@@ -98,10 +98,7 @@ def disclosure(it: Excursion) -> Iterator[str]:
     keys = sorted({key for each in records.states for key in each.leaves})
     if SERIES + claim.series in keys:
         keys.remove(SERIES + claim.series)
-        yield (
-            "Who recorded readings, with the series' size, first date and newest reading at that"
-            " moment, which may be from outside the period."
-        )
+        yield _newest_readings(it)
     if keys:
         yield f"With who wrote them and when: {some([*map(path_text, keys)], _NAMED_MAX)}."
     if it.entries:
@@ -119,6 +116,18 @@ def disclosure(it: Excursion) -> Iterator[str]:
         others = some([*map(name, records.others)], _NAMED_MAX)
         yield f"That the same transactions concerned other twins, rules or keys: {others}."
     yield "The ledger's founding file, and its companies with their keys and addresses."
+
+
+def _newest_readings(it: Excursion) -> str:
+    """Each proof of an author is the series' record of that moment."""
+    claim = it.claim
+    leaves = (each.leaves.get(SERIES + claim.series) for each in it.records.states)
+    newest_us = {each["latest_us"] for each in leaves if each}
+    text = "Who recorded readings, with the series' size, first date and newest reading then."
+    if outside_us := sorted(us for us in newest_us if not claim.from_us <= us < claim.to_us):
+        count = plural(len(outside_us), "reading")
+        text += f" That adds {count} from OUTSIDE the period, up to {moment(outside_us[-1])}."
+    return text
 
 
 def _period(it: Excursion) -> str:

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
 from tests.support.execution.chain import signer
-from tests.support.execution.protocol_2 import admitted, approving, asked
+from tests.support.execution.protocol_2 import admitted, approving, asked, correcting
 from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror.evidence import facts
 from tests.support.mirror.trips import CLAUSE, Trips, admin, at, disputes
@@ -28,6 +28,7 @@ from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StatedEpisode
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.binding import followed_key
+from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 
@@ -117,7 +118,7 @@ def test_a_good_reading_that_another_author_inserted_is_named(trips, answer, mon
     trips.run(op.put_rule(box, op.rule("member:polar", [Permission.WRITE], path="telemetry")))
     trips.record(box, [(at("09:59"), 5)], by=admin("polar"))
     assert "polar/admin" in (text := answer(trips.evidence(box, *period)))
-    assert re.search("reading at 09:59 is by ANOTHER author|ADDED readings", text)
+    assert re.search("reading at 09:59 is by ANOTHER author|SEVERAL authors", text)
     monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
     assert "ADDED LATER" in answer(trips.evidence(box, *period))
 
@@ -146,7 +147,9 @@ def test_an_end_in_the_last_hour_is_in_doubt_without_its_author(trips, answer, m
     leg = at("08:00"), at("10:00")
     assert "polar/admin" in answer(trips.evidence("last", *leg))
     monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
-    assert re.search("(?i)author (of .* 09:59 is )?NOT shown", answer(trips.evidence("last", *leg)))
+    assert re.search(
+        "Authors NOT shown|NOT shown to have one", answer(trips.evidence("last", *leg))
+    )
 
 
 def test_warm_readings_that_join_two_spells_are_in_doubt(trips, answer):
@@ -154,7 +157,38 @@ def test_warm_readings_that_join_two_spells_are_in_doubt(trips, answer):
     between_us = range(at("11:00"), at("12:00"), 5 * MINUTE_US)
     trips.record("joined", [(us, 5 if us in between_us else it) for us, it in samples])
     trips.record("joined", [(us, 12) for us in between_us], by=admin("polar"))
-    assert "Readings around 11:00 were ADDED LATER" in answer(trips.evidence("joined"))
+    assert "Readings of the 11:00 hour were ADDED LATER" in answer(trips.evidence("joined"))
+
+
+def test_a_spell_that_another_author_put_into_a_silent_hour_names_both(trips, answer):
+    samples = shared(trips, "filled", "10:05", "10:55")
+    hour = [it for it in samples if at("10:00") <= it[0] < at("11:00")]
+    trips.record("filled", [it for it in samples if it not in hour])
+    trips.record("filled", hour, by=admin("polar"))
+    assert "SEVERAL authors: utility/admin and polar/admin." in answer(trips.evidence("filled"))
+
+
+def test_withdrawing_inserted_readings_keeps_the_doubt_about_them(trips, answer):
+    trips.record("undone", shared(trips, "undone", "10:00", "10:45"))
+    warm_us = range(at("09:21"), at("10:00"), 5 * MINUTE_US)
+    trips.record("undone", [(us - MINUTE_US, 12) for us in warm_us], by=admin("polar"))
+    own = [it for it in trips.samples["undone"] if at("09:00") <= it[0] < at("10:00")]
+    changes = [SampleChange(us, 12, None, True) for us, it in own if it == 12]
+    trips.run(*correcting("undone", "temperature", own, *changes))
+    assert "ADDED LATER" in answer(trips.evidence("undone"))
+
+
+def test_another_series_casts_no_doubt_and_newer_readings_are_listed(trips, answer):
+    samples = shared(trips, "damp", "10:10", "10:50")
+    late = samples.pop(40)
+    trips.record("damp", samples)
+    for hour in (15, 16):
+        trips.run(op.record("damp", {"humidity": [(Timestamp(at(f"{hour}:00")), 50)]}))
+        trips.record("damp", [(at(f"{hour}:00"), 5)])
+    trips.record("damp", [late])
+    assert answer(case := trips.evidence("damp")).endswith("swift had it the whole time.")
+    outside = "3 readings from OUTSIDE the period, up to 2 November 2026 at 16:00:00 UTC."
+    assert outside in " ".join(facts(case)["discloses"])
 
 
 @pytest.mark.parametrize("order", ["interleaved", "newest first", "live, with one late"])
@@ -173,12 +207,11 @@ def test_a_logger_that_sends_its_readings_out_of_order_casts_no_doubt(trips, ans
 @pytest.mark.parametrize(
     ("spells", "ending"),
     [
-        ([("08:30", "08:35")], "swift had it the whole time."),
-        ([("09:35", "09:55")], "whole time. Also 1 shorter spell: polar 20 minutes."),
+        ([("08:30", "08:35")], "whole time. Also 1 shorter spell: polar 5 minutes."),
         ([("08:10", "08:30"), ("09:00", "09:20")], "Also 2 shorter spells: polar 40 minutes."),
     ],
 )
-def test_shorter_spells_are_named_if_they_adjoin_or_add_up(trips, answer, spells, ending):
+def test_shorter_spells_are_named_beside_an_excursion(trips, answer, spells, ending):
     trips.log(box := trips.carried(f"short-{len(ending)}"), *spells, ("10:00", "11:00"))
     assert answer(trips.evidence(box, at("08:00"), at("13:00"))).endswith(ending)
 
@@ -276,7 +309,7 @@ def test_the_default_period_cuts_no_harmless_spell(trips, answer):
     trips.hand_over("edge", "swift", at("10:15"))
     trips.log("edge", ("09:55", "10:05"), ("10:40", "11:30"), ("11:55", "12:05"))
     case = trips.evidence("edge")
-    assert answer(case).endswith("50 minutes, peak 14.2. swift had it the whole time.")
+    assert "50 minutes, peak 14.2. swift had it the whole time. Also 2 shorter" in answer(case)
     assert (facts(case)["from_us"], facts(case)["to_us"]) == (at("09:00"), at("13:00"))
 
 

@@ -145,14 +145,13 @@ function* custodians(
   }
 }
 
-/** Names them unless they are a trifle. One good reading cuts an excursion into such spells. */
+/** A few good readings cut an excursion into such spells, so they are always named. */
 function* shorterSpells(it: CheckedExcursion, figures: Figures, length: Length): Generator<string> {
   const { shorter, excursions } = figures;
   const totalUs = sum(shorter.map(lengthOf));
   const peak = it.judge && worst(it.judge, [figures.peak, ...shorter.map((each) => each.peak)]);
   const isWorse = peak !== null && peak !== figures.peak;
-  const isTrifle = excursions.length && totalUs < it.clause.durationUs && !adjoins(figures);
-  if (!shorter.length || (isTrifle && !isWorse)) return;
+  if (!shorter.length) return;
   let text = isWorse ? `, peak ${value(peak)}` : "";
   if (length === "terse") {
     yield `Shorter spells: ${minutes(totalUs)}${text}.`;
@@ -167,16 +166,6 @@ function* shorterSpells(it: CheckedExcursion, figures: Figures, length: Length):
     ? `Also ${plural(shorter.length, "shorter spell")}`
     : `Too short for the clause, ${plural(shorter.length, "spell")}`;
   yield `${opening}: ${totals(heldUs, 2)}${text}.`;
-}
-
-/** Returns whether a shorter spell lies right beside an excursion. */
-function adjoins({ shorter, excursions }: Figures): boolean {
-  const short = new Set(shorter);
-  const all = [...shorter, ...excursions].sort((one, other) => natural(one.startUs, other.startUs));
-  return all.some((one, at) => {
-    const next = all[at + 1];
-    return next && short.has(one) !== short.has(next) && next.startUs - one.untilUs <= GAP_US;
-  });
 }
 
 function holder({ custodian, kind }: Leg): string {
@@ -286,20 +275,25 @@ function* readingWarnings(it: CheckedExcursion, isTerse: boolean): Generator<str
 
 /** Names the first, and prefers one whose author is proven. */
 function* insertionWarning(it: CheckedExcursion, isTerse: boolean): Generator<string> {
-  const episodes = it.judge ? [...it.current.excursions, ...it.current.shorter] : [];
-  const all = insertions(it.readings, episodes);
-  const [found, first] = [all.find((each) => each.authors.length) ?? all[0], episodes[0]];
+  const layers = [it.current, it.recorded].map((each) =>
+    each && it.judge ? [...each.excursions, ...each.shorter] : [],
+  );
+  const all = layers.flatMap((each) => insertions(it.readings, each));
+  const [found, [first]] = [all.find((each) => each.others.length) ?? all[0], layers.flat()];
   if (!found || !first) return;
-  const [when, who] = [time(found.timeUs, first.startUs), some(found.authors.map(name), 1)];
+  const [when, who] = [time(found.timeUs, first.startUs), some(found.others.map(name), 1)];
+  const both = `SEVERAL authors: ${some(found.usual.map(name), 1)} and ${who}.`;
   if (found.reason === "unnamed") {
-    yield isTerse ? "Author NOT shown." : `The author of the good reading at ${when} is NOT shown.`;
+    yield isTerse
+      ? "Authors NOT shown."
+      : `Readings around ${when} are NOT shown to have one author.`;
   } else if (found.reason === "late") {
-    const late = `Readings around ${when} were ADDED LATER`;
+    const late = `Readings of the ${when} hour were ADDED LATER`;
     yield isTerse ? "Readings ADDED LATER." : `${late}, author not shown.`;
-  } else if (isTerse) yield `${who} ADDED readings.`;
+  } else if (isTerse) yield both;
   else if (found.reason === "other end") {
     yield `The good reading at ${when} is by ANOTHER author: ${who}.`;
-  } else yield `Some readings around ${when} are by ANOTHER author: ${who}.`;
+  } else yield `Readings around ${when} have ${both}`;
 }
 
 /** A first version that came after the readings is ordinary for imported history. */

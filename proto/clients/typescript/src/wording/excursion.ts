@@ -86,7 +86,16 @@ function* disclosure(it: CheckedExcursion): Generator<string> {
   const shown = new Set(states.flatMap(({ leaves }) => leaves.map((leaf) => leaf.key)));
   const keys = new Set(shown);
   if (keys.delete(SERIES + it.series)) {
-    yield "Who recorded readings, with the series' size, first date and newest reading at that moment, which may be from outside the period.";
+    const newestUs = states
+      .flatMap(({ leaves }) => leaves.filter((leaf) => leaf.key === SERIES + it.series))
+      .flatMap((leaf) => (leaf.kind === "series" ? leaf.latestUs : []));
+    const outsideUs = [...new Set(newestUs)].filter((us) => us < it.fromUs || us >= it.toUs);
+    const lastUs = outsideUs.sort(natural).at(-1);
+    const text =
+      "Who recorded readings, with the series' size, first date and newest reading then.";
+    yield lastUs === undefined
+      ? text
+      : `${text} That adds ${plural(outsideUs.length, "reading")} from OUTSIDE the period, up to ${moment(lastUs)}.`;
   }
   if (keys.size)
     yield `With who wrote them and when: ${some([...keys].sort().map(pathText), NAMED_MAX)}.`;

@@ -12,17 +12,18 @@ import { countedTotals } from "../series/result.js";
 import { greatest, least, sum } from "./episodes.js";
 import type { Episode, Readings } from "./result.js";
 
-/** A reading that is in doubt, with the other authors if they are proven. */
+/** A time that is in doubt, with the authors of the episode and the others, if proven. */
 export interface Insertion {
   /**
-   * `other end`: other authors recorded the good reading that ends the episode. `others`: they
-   * recorded some readings around that time. `late`: readings came after newer ones, and the file
-   * does not show whose. `unnamed`: it ends in the last hour, of which no later one shows the
-   * order, and by an unknown author.
+   * `other end`: other authors recorded the good reading that ends the episode. `others`: the
+   * readings around that time have several authors. `late`: readings came after newer ones, and the
+   * file does not show whose. `unnamed`: it ends in the last hour, whose order no later one shows,
+   * and an author is unknown.
    */
   readonly reason: "other end" | "others" | "late" | "unnamed";
   readonly timeUs: bigint;
-  readonly authors: readonly string[];
+  readonly usual: readonly string[];
+  readonly others: readonly string[];
 }
 
 /** Returns at most one of each episode's private readings, and one of its public ones. */
@@ -30,6 +31,9 @@ export function insertions(readings: Readings, episodes: readonly Episode[]): In
   const [ofPrivate, ofPublic] = [privateCheck(readings), publicCheck(readings, episodes)];
   return episodes.flatMap((it) => [...ofPrivate(it), ...ofPublic(it)]);
 }
+
+const without = (authors: readonly string[], usual: readonly string[]) =>
+  authors.filter((who) => !usual.includes(who));
 
 const hourOf = (timeUs: bigint) => timeUs - (timeUs % HOUR_US);
 
@@ -52,9 +56,10 @@ function privateCheck(readings: Readings): (it: Episode) => Insertion[] {
   const timesUs = signed.map((it) => it.timeUs);
   return ({ startUs, untilUs, isOpen }) => {
     const own = signed.slice(countBefore(timesUs, startUs), countBefore(timesUs, untilUs + 1n));
-    const found = own.flatMap(({ timeUs, authors: all }): Insertion[] => {
-      const authors = all.filter((who) => !own[0]?.authors.includes(who));
-      return authors.length ? [{ reason: "others", timeUs, authors }] : [];
+    const usual = own[0]?.authors ?? [];
+    const found = own.flatMap(({ timeUs, authors }): Insertion[] => {
+      const others = without(authors, usual);
+      return others.length ? [{ reason: "others", timeUs, usual, others }] : [];
     });
     const last = found.at(-1);
     const isEnd = last?.timeUs === untilUs && !isOpen;
@@ -72,9 +77,12 @@ function publicCheck(readings: Readings, all: readonly Episode[]): (it: Episode)
   const finalHourUs = [...hours.keys()].at(-1);
   const finalUs = all.map((it) => it.startUs).reduce(greatest, 0n);
   const by = (version: bigint) => readings.recordings.get(version)?.authors ?? [];
-  const isAllBy = (hour: Totals | undefined, authors: readonly string[]) => {
+  const firsts = [...hours.values()].map((it) => it.firstVersion);
+  const usual = by(firsts.reduce(least, firsts[0] ?? 0n));
+  /** Whether an hour is all by those who made the period's first recording. */
+  const isAllBy = (hour: Totals | undefined) => {
     for (let it = hour?.firstVersion ?? 0n; hour && it <= hour.lastVersion; it++) {
-      const isOwn = by(it).length && by(it).every((who) => authors.includes(who));
+      const isOwn = by(it).length && by(it).every((who) => usual.includes(who));
       if (!isOwn && !readings.otherVersions.has(it)) return false;
     }
     return true;
@@ -84,22 +92,29 @@ function publicCheck(readings: Readings, all: readonly Episode[]): (it: Episode)
     const [opening, closing] = [hours.get(firstUs), hours.get(lastUs)];
     if (!opening || !closing) return [];
     const [warm, ending] = [by(opening.firstVersion), by(closing.lastVersion)];
-    const authors = ending.filter((who) => !warm.includes(who));
-    if (warm.length && authors.length) {
+    const others = without(ending, warm);
+    if (warm.length && others.length) {
       const isLast = newestUs.get(lastUs) === untilUs && !closing.corrections;
       const isEnd = !isOpen && (isLast || closing.firstVersion === closing.lastVersion);
-      return [{ reason: isEnd ? "other end" : "others", timeUs: untilUs, authors }];
+      return [{ reason: isEnd ? "other end" : "others", timeUs: untilUs, usual: warm, others }];
     }
     const doubtedUs = lateUs
       .slice(countBefore(lateUs, firstUs), countBefore(lateUs, lastUs + 1n))
-      .findLast((it) => !(ending.length && isAllBy(hours.get(it), warm)));
+      .findLast((it) => !(ending.length && isAllBy(hours.get(it))));
+    const [unusual, nobody] = [without(warm, usual), { usual: [], others: [] }];
     if (doubtedUs !== undefined) {
-      const timeUs = doubtedUs === lastUs ? untilUs : greatest(doubtedUs, startUs);
-      return [{ reason: "late", timeUs, authors: [] }];
+      return usual.length && unusual.length
+        ? [{ reason: "others", timeUs: startUs, usual, others: unusual }]
+        : [{ reason: "late", timeUs: doubtedUs, ...nobody }];
     }
+    // Nothing was inserted afterwards if its beginning and its end came in one block.
+    const first = readings.recordings.get(opening.firstVersion);
+    const isAtOnce =
+      opening.firstVersion === closing.lastVersion ||
+      (first && first.height === readings.recordings.get(closing.lastVersion)?.height);
     const isFinal = startUs === finalUs && !isOpen && lastUs === finalHourUs;
-    const isNamed = (warm.length && ending.length) || opening.firstVersion === closing.lastVersion;
-    return isFinal && !isNamed ? [{ reason: "unnamed", timeUs: untilUs, authors: [] }] : [];
+    const isUnnamed = isFinal && !isAtOnce && !(warm.length && ending.length);
+    return isUnnamed ? [{ reason: "unnamed", timeUs: untilUs, ...nobody }] : [];
   };
 }
 

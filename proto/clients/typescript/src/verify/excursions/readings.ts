@@ -129,10 +129,11 @@ function isOf(claim: Claim, { twinId, series, whole }: ProvenTotals): boolean {
 function recordingsOf(records: Records, key: string): Readings["recordings"] {
   const own = records.events.filter(({ event }) => event.kind === "SAMPLES_RECORDED");
   return new Map(
-    own.map(({ header: { height }, transactionId, event }) => {
+    own.flatMap(({ header: { height }, transactionId, event }) => {
       const origin = stateAt(records, height)?.leaves.find((it) => it.key === key)?.origin;
+      if (origin && origin.height < height) return []; // it recorded another series
       const isProven = origin && !event.effect && equal(origin.transactionId, transactionId);
-      return [event.version, { height, authors: isProven ? origin.authors : [] }];
+      return [[event.version, { height, authors: isProven ? origin.authors : [] }] as const];
     }),
   );
 }
