@@ -99,11 +99,12 @@ def test_a_program_closes_a_missed_alarm_by_its_version_and_only_once(mirror: Mi
     (episode,) = rest(mirror, "/twins/crate/episodes/utility/cold")["items"]
     assert (total["held_us"], episode) == (20 * MINUTE_US, alarm["episode"])
 
-    def close():
-        body = {"name": "warm", "through_version": alarm["version"]}
+    def close(**fields):
+        body = {"name": "warm", "through_version": alarm["version"], **fields}
         url = f"{mirror.url}/api/v1/twins/crate/alarms/close"
         return requests.post(url, json=body, timeout=WITHIN_S)
 
+    assert close(seen_at_us=0).status_code == 400
     assert close().ok
     await_open(mirror, "crate")
     assert "NO_OPEN_ALARM" in close().text

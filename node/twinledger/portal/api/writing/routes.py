@@ -258,6 +258,8 @@ async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
     """Closes the twin's alarms of one name."""
     closing = body.name, body.through_version, body.reason
     seen_us = bodies.time_us_of("seen_at", None, body.seen_at_us)
+    if seen_us == 0:  # not 503, because repeating this request could never succeed
+        refuse("seen_at_us", "the mirror was still checking the twin, so list the alarms again")
     seen_at = None if seen_us is None else Timestamp(seen_us)
     return await _change(write, agreements.close_alarm(write.twin_id, *closing, seen_at))
 
