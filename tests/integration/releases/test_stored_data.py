@@ -167,16 +167,21 @@ def tables(url: str, height: int) -> dict[str, dict[str, list[str]]]:
     return content
 
 
+def still_listed(old: Any, path: str) -> Any:
+    """A rule's failure after a correction is no open alarm: the mirror judges the readings."""
+    if path.endswith(("/alarms[1].items", "/alarm-groups[1].items")):
+        return [each for each in old if each.get("newest", each)["name"] != "rule-failed"]
+    return old
+
+
 def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str]:
     """Yields what the new answer lacks or says otherwise.
 
     It may have further fields, other words in an error, and a greater height: a start adds a block.
     A sentence of a summary may be followed by further ones. A cursor in a history may lie earlier,
     so that a stream from it drops nothing of its transaction. A ranking may have further warnings.
-    A rule's failure after a correction is no open alarm, because the mirror judges the readings.
     """
-    if path.endswith(("/alarms[1].items", "/alarm-groups[1].items")):
-        old = [each for each in old if each.get("newest", each)["name"] != "rule-failed"]
+    old = still_listed(old, path)
     if "/ranking/" in path and path.endswith(".warnings"):
         new = [each for each in new if each in old]
     if isinstance(old, dict) and isinstance(new, dict):

@@ -105,6 +105,7 @@ class Custody(Allowances):
     def hand_over(self, m: Any) -> Event:
         twin, is_given = self.held_by(m, m.giver), self.speaks(m.giver, *STAFF)
         need(is_given or (self.custody(m.twin_id)["report"] and self.speaks(twin["owner"], *STAFF)))
+        need(is_given or m.giver not in {author.member for author in self.authors})
         need(m.receiver in self.agreed["members"] and self.remains(m.receiver))
         need(self.speaks(m.receiver, *STAFF))
         self.need_possible_time(m)

@@ -186,7 +186,8 @@ def test_no_variable_of_the_environment_gives_the_compiler_other_sources(
     }
 
     def joined(files: list[str], _headers: list[str]) -> Path:
-        Path("library").write_bytes(b"".join(Path(file).read_bytes() for file in files[:-1]))
+        generated = [Path(file) for file in files if not file.startswith("twinledger/compiled/")]
+        Path("library").write_bytes(b"".join(file.read_bytes() for file in generated))
         return Path("library")
 
     monkeypatch.setenv("MYPYPATH", str(tmp_path))

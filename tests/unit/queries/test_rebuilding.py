@@ -10,7 +10,10 @@ from typing import Any
 import pytest
 
 from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
+from tests.support.execution.custody_traffic import CustodyTraffic, loaded
+from tests.support.execution.legs import LegTraffic
 from tests.support.execution.protocol_2 import correcting, upgraded
+from tests.support.execution.protocol_3_traffic import prepared
 from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import (
     LIMITS,
@@ -57,8 +60,8 @@ PUMP = TwinId("pump-7")
 class RecordingChain(Chain):
     """Keeps every update, as a history would return it."""
 
-    def __init__(self) -> None:
-        super().__init__(LIMITS)
+    def __init__(self, genesis: Any = None) -> None:
+        super().__init__(LIMITS, genesis)
         self.updates: list[tuple[TwinId, Update]] = []
 
     def execute(
@@ -90,12 +93,22 @@ TRAFFIC = {
     MigrationTraffic: (25, 3),
     ContentTraffic: (25, 5),
     SecondEditionTraffic: (20, None),
+    CustodyTraffic: (20, None),
+    LegTraffic: (20, 5),
 }
 """The number of blocks, and of transactions in each."""
 
 
 def payloads(chain: Chain, kind: Any, seed: int) -> Iterator[bytes]:
-    traffic, (blocks, transactions) = kind(seed), TRAFFIC[kind]
+    blocks, transactions = TRAFFIC[kind]
+    if kind is CustodyTraffic:
+        yield from kind(chain, seed).blocks(blocks)
+        return
+    if kind is LegTraffic:
+        traffic = kind(prepared(chain), seed)
+        yield from (traffic.block(transactions) for _ in range(blocks))
+        return
+    traffic = kind(seed)
     if kind is SecondEditionTraffic:
         yield from traffic.blocks(upgraded(chain), blocks)
         return
@@ -111,7 +124,8 @@ def payloads(chain: Chain, kind: Any, seed: int) -> Iterator[bytes]:
 
 def compare_at_every_height(kind: Any, seed: int) -> Iterator[str]:
     """Yields the kind of every update that was replayed."""
-    chain, rebuilt, count = RecordingChain(), dict[TwinId, ByBlockTime](), 0
+    chain: Any = loaded(RecordingChain) if kind is CustodyTraffic else RecordingChain()
+    rebuilt, count = dict[TwinId, ByBlockTime](), 0
 
     def add(twin_id: TwinId, updates: list[tuple[TwinId, Update]]) -> None:
         rebuilt[twin_id].models.update(chain.state.scan(COMPILED_MODELS))

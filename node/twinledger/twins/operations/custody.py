@@ -61,7 +61,9 @@ def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
     twin = load_twin(state, TwinId(message.twin_id))
     before = custody.find_custody(state, twin.twin_id)
     giver, receiver = MemberName(message.giver), MemberName(message.receiver)
-    is_take_over = before is not None and bool(before.report) and not has_keeper(context, giver)
+    # By member and not by role, which a reader who rebuilds the twin does not know.
+    is_absent = all(each.member != giver for each in context.authors)
+    is_take_over = before is not None and bool(before.report) and is_absent
     observed_at_us = optional(message, "observed_at_us")
     entry = CustodyEntry(
         CustodyKind.TAKE_OVER if is_take_over else CustodyKind.HAND_OVER,

@@ -190,6 +190,7 @@ def test_only_the_owner_reports_and_takes_over_and_one_report_serves_once(chain)
     assert chain.submit(report).committed
     onward = op.hand_over("box", "polar", "swift")
     assert refusal(chain, onward, by=[SWIFT, MAKER]) == "ACCESS_DENIED"
+    assert refusal(chain, onward, by=[UTILITY, SWIFT, signer("polar/device")]) == "ACCESS_DENIED"
     assert chain.submit(onward, by=[UTILITY, SWIFT]).committed
     assert refusal(chain, op.hand_over("box", "swift", "polar")) == "ACCESS_DENIED"
 
