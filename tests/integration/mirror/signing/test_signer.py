@@ -164,6 +164,7 @@ def test_a_crash_around_the_sending_neither_loses_nor_doubles_a_request(rig, mon
 
 def test_a_stored_transaction_that_expired_unsent_on_an_idle_ledger_is_signed_anew(rig):
     erp, twin_id, once = rig.actor(), rig.twin(count=0), Idempotency("old", b"a")
+    rig.run(rig.ledger.linearize())
     head = rig.run(rig.ledger.head()).header
     step = operations.update_twin(twin_id, increment={"count": 100})
     identity = Identity.load(rig.keys.file_of(erp.identity))
