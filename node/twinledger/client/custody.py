@@ -11,6 +11,7 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import LinkName, TwinName
 from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
+from twinledger.client.approvals.conditions import check_unshown
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
@@ -119,7 +120,8 @@ class CustodyChanges:
             relationship: The relationship from a twin to those that it contains.
             expires_seconds: How long it can be accepted; at most 30 days.
             dry_run: Only check it.
-            authors: With an operator of the receiver among them, it takes place at once.
+            authors: With an operator of the receiver among them, it takes place at once, unless a
+                twin has an open alarm or you may not read all of it: ALARM_UNSEEN.
             timeout_seconds: The timeout of each read and transaction.
 
         Raises:
@@ -146,9 +148,8 @@ class CustodyChanges:
             return replace(result, receipt=outcome)
 
         if signers:
-            text = f"{receiver} takes {twin_id} at once, and is not shown its open alarms."
-            text += " Without its key, it gets an offer that shows them."
-            warn([Finding("NOT_CHECKED", text, twin=twin_id)])
+            shown = await ApprovalReads(writer.session, None).conditions(changes, seconds)
+            warn(check_unshown([twin_id, *parts], shown, receiver))
         if photo is not None and not dry_run:
             await send(dry_run=True)  # a hand-over that cannot take place leaves no file
             await _attach(writer, changes[0], custody, Path(photo), seconds)

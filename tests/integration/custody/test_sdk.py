@@ -151,10 +151,19 @@ def test_a_receiver_learns_if_the_ledger_may_have_missed_an_alarm(
     assert condition.has_mirror_alarms is is_unsure
 
 
-def test_a_hand_over_with_both_keys_says_that_nobody_was_shown_the_alarms(site, box):
-    both = [site.identity(DOCK), site.identity(POLAR)]
-    with pytest.warns(LedgerWarning, match="not shown its open alarms"):
-        assert site.client(DOCK).custody.hand_over(box, "polar", authors=both).receipt.committed
+def test_a_hand_over_with_both_keys_stops_unless_the_box_is_shown_to_have_no_alarm(site, box):
+    def at_once(giver, receiver):
+        authors, member = [*map(site.identity, (giver, receiver))], receiver.partition("/")[0]
+        return site.client(giver).custody.hand_over(box, member, authors=authors)
+
+    site.client().twins.raise_event(box, "warm")
+    error = refusal(at_once, DOCK, POLAR)
+    assert (error.code, "open alarm warm" in error.detail) == (Code.ALARM_UNSEEN, True)
+    site.client().twins.close_alarm(box, "warm")
+    assert at_once(DOCK, POLAR).receipt.committed
+    site.client().access.revoke(box, "custodian", [Permission.READ], path="event/audit")
+    assert "may not read all" in refusal(at_once, POLAR, SWIFT).detail
+    assert holder(site, box) == "polar"
 
 
 def test_a_search_that_runs_out_of_time_says_where_it_stopped(site, box, monkeypatch):

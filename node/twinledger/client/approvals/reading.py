@@ -1,14 +1,16 @@
 """Reads approvals. A node's plain answer names them, and their records are then proven."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from functools import partial
 
 from twinledger.client.connection.failures import from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.records.approvals import Approval, ApprovalPreview
+from twinledger.client.records.custody import TwinCondition
 from twinledger.client.wire import PAGE_SIZE, request
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.approvals import COUNT_KEY, ApprovalStatus, approval_count, approval_key
@@ -55,6 +57,19 @@ class ApprovalReads:
                 listed.record = record
             approval = Approval.from_message(listed, height, self._session.time.now_us)
             return approval, ApprovalPreview.from_message(answer)
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def conditions(
+        self, changes: Sequence[Operation], timeout_seconds: float | None
+    ) -> tuple[TwinCondition, ...]:
+        """Returns those of the twins that some operations would move, if the caller reads them."""
+        raw = [each.SerializeToString() for each in changes]
+        question = request(pb.PreviewApprovalRequest, operations=raw, with_conditions=True)
+
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[TwinCondition, ...]:
+            answer = await node.consortium.PreviewApproval(question, timeout=seconds)
+            return ApprovalPreview.from_message(answer).conditions
 
         return await self._session.read(attempt, timeout_seconds)
 

@@ -45,16 +45,16 @@ async def make_case(
 ) -> Case:
     """Runs `assemble` as a job of a mirror, whose node proves the private series."""
     loop = asyncio.get_running_loop()
-    found = None
+    dispute = None
     if request.alarm:
         await coverage.wait(mirror, identity)
-        found = await mirror.ask(identity, find, request)  # a job has no private samples
+        dispute = await mirror.ask(identity, find, request)  # a job has no private samples
 
     def ask(question: Question) -> Proof:
         asking = fetching.from_node(mirror, identity, question)
         return asyncio.run_coroutine_threadsafe(asking, loop).result(jobs.TIME_LIMIT_S)
 
-    work = partial(assemble, request=request, ask=ask, found=found)
+    work = partial(assemble, request=request, ask=ask, dispute=dispute)
     return await jobs.run(mirror, identity, work, watcher)
 
 
@@ -63,11 +63,11 @@ def assemble(
     progress: OnProgress,
     request: CaseRequest,
     ask: AskNode | None = None,
-    found: Dispute | None = None,
+    dispute: Dispute | None = None,
 ) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
 
-    For an alarm, `found` is the result of `find` if that was called before.
+    For an alarm, `dispute` is the result of `find` if that was called before.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, PROPERTY_NOT_FOUND, BAD_REQUEST, or an error of the archive.
@@ -76,7 +76,7 @@ def assemble(
     prover = Prover(view, progress=progress)
     scope = Scope.of(view, request, min(view.height, prover.builder.certified(None)))
     if request.alarm:
-        return excursion_case(scope, found or find(view, request), prover, progress, ask)
+        return excursion_case(scope, dispute or find(view, request), prover, progress, ask)
     request = scope.request
     size = request.kilobytes * 1_000
     frame = len(prover.builder.bundle(CaseClaim(request.twin_id, (), ())))

@@ -57,10 +57,10 @@ _RECEIPT_BYTES_MAX: Final = 20_000
 
 
 def excursion_case(
-    scope: Scope, found: Dispute, prover: Prover, progress: OnProgress, ask: AskNode | None
+    scope: Scope, dispute: Dispute, prover: Prover, progress: OnProgress, ask: AskNode | None
 ) -> Case:
     """Returns the verified evidence for the alarm of a request."""
-    building = _Building(scope, found, prover)
+    building = _Building(scope, dispute, prover)
     progress("Choosing the evidence", 0, 0)
     building.add_readings(ask)
     building.add_clause()
@@ -69,7 +69,7 @@ def excursion_case(
     progress("Verifying the file", 0, 0)
     proof = building.computed() or building.stated()
     discloses = tuple(proof.proven.claim.facts["discloses"])
-    notes = CaseNotes(discloses, (*found.choices, *scope.choices), tuple(found.left_out))
+    notes = CaseNotes(discloses, (*dispute.choices, *scope.choices), tuple(dispute.left_out))
     return Case(scope.twin_id, proof, notes)
 
 
@@ -87,12 +87,12 @@ class _Building:
     An old state is derived from the blocks before it, and in that order each is read only once.
     """
 
-    def __init__(self, scope: Scope, found: Dispute, prover: Prover) -> None:
+    def __init__(self, scope: Scope, dispute: Dispute, prover: Prover) -> None:
         self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
         self._draft = Draft(prover.builder, proof_rights(scope.view), MAX_BYTES)
-        self._found, self._layers = found, found.layers
-        self._period = found.from_us, found.to_us
-        self._clause = Clause(found.inputs.condition.rule)
+        self._dispute, self._layers = dispute, dispute.layers
+        self._period = dispute.from_us, dispute.to_us
+        self._clause = Clause(dispute.inputs.condition.rule)
         self._series = self._main_series()
         self._readings: list[Reading] = []
         self._hours: dict[int, PeriodRecord] = {}
@@ -103,7 +103,7 @@ class _Building:
     def _main_series(self) -> str:
         """Returns the series that has the peak, or else another one that the clause reads."""
         own = [SERIES_PREFIX + it for it in self._clause.series]
-        own.sort(key=lambda it: it != self._found.inputs.condition.peak_path)
+        own.sort(key=lambda it: it != self._dispute.inputs.condition.peak_path)
         known = readable.readable_keys(self._view, [self._id])
         keys = [key for path in own for key in leaf_keys(path) if key in known]
         return [*keys, *own, SERIES_PREFIX][0].removeprefix(SERIES_PREFIX)
@@ -119,7 +119,7 @@ class _Building:
     @property
     def _lost_us(self) -> set[int]:
         """The times at which no reading ends an episode: the next are others', or it is retired."""
-        inputs = self._found.inputs
+        inputs = self._dispute.inputs
         lost_us = {each[0] for it in inputs.sources for each in it.lost}
         return lost_us | {inputs.end_us} if inputs.condition.has_samples else lost_us
 
@@ -340,8 +340,8 @@ class _Building:
 
     def add_clause(self) -> None:
         """Adds the version, and what bound the twin when the readings were taken and recorded."""
-        newest, rule = self._scope.newest, split_version_name(self._found.rule)[0]
-        self._last.values.extend([version_key(self._found.rule), rule_key(rule)])
+        newest, rule = self._scope.newest, split_version_name(self._dispute.rule)[0]
+        self._last.values.extend([version_key(self._dispute.rule), rule_key(rule)])
         by_date = min(height_at(self._view, self._start_us) + 1, newest)
         owners = readable.changes_of(self._view, self._id, readable.OWNER).c
         heights = {*self._first_heights, by_date}
@@ -357,7 +357,7 @@ class _Building:
 
     def computed(self) -> Proof | None:
         """Returns the file from which a verifier computes what the mirror finds, if any."""
-        sources = self._found.inputs.sources
+        sources = self._dispute.inputs.sources
         if not self._clause.is_simple or any(it.eras for it in sources):
             return None
         properties = [it.key for it in sources if not is_series(it.key)]
@@ -400,20 +400,26 @@ class _Building:
                 until_us = max(min(it.moment_us, to_us), start_us) if is_open else it.counted_us
                 stated.append(StatedEpisode(start_us, until_us, is_open, it.peak, as_recorded))
         if not stated:
-            detail = f"a verifier cannot evaluate {self._found.rule}, so it cannot prove no alarm"
+            detail = f"a verifier cannot evaluate {self._dispute.rule}, so it cannot prove no alarm"
             raise LedgerError(Code.BAD_REQUEST, detail, next_step="Ask for evidence of the period.")
-        for era in (it for source in self._found.inputs.sources for it in source.eras[1:][-1:]):
+        for era in (it for source in self._dispute.inputs.sources for it in source.eras[1:][-1:]):
             # This state shows that the model has changed.
             self._draft.insist(self._draft.twin(era.height - 1, self._id))
         self._scope.choices.append(
-            f"A verifier cannot evaluate {self._found.rule} for this period, so it will mark the"
+            f"A verifier cannot evaluate {self._dispute.rule} for this period, so it will mark the"
             " figures as your word."
         )
         return self._prover.bundle(replace(self._claim(self._draft), stated=tuple(stated)))
 
     def _claim(self, draft: Draft) -> ExcursionClaim:
         case = draft.claim(self._id)
-        about = (self._id, self._scope.request.alarm, self._found.rule, self._series, *self._period)
+        about = (
+            self._id,
+            self._scope.request.alarm,
+            self._dispute.rule,
+            self._series,
+            *self._period,
+        )
         readings = encode_readings(self._readings)
         return ExcursionClaim(
             *about, readings, self._public, case.states, case.blocks, case.private

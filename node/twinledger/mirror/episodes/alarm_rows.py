@@ -229,7 +229,7 @@ class AlarmTable:
 
     def _is_protected(self, alarm: Alarm) -> bool:
         """Returns whether only its rule's parties may end it. One side can send late samples."""
-        if alarm.kind not in (Kind.EPISODE, Kind.TOTAL) or not alarm.firings:
+        if alarm.kind not in (Kind.EPISODE, Kind.TOTAL):
             return False
         second = condition_of(self.view, alarm.rule, alarm.rule_version).rule.second
         return second is not None and ALARMS in second.protects

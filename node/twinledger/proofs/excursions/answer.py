@@ -239,8 +239,8 @@ def _reading_warnings(it: Excursion, is_terse: bool) -> Iterator[str]:
 def _insertion_warning(it: Excursion, is_terse: bool) -> Iterator[str]:
     """Names the first, and prefers one whose author is proven."""
     layers = [[*each.excursions, *each.shorter] for each in (it.current, it.recorded) if each]
-    found = [each for layer in layers if it.judge for each in insertions(it.readings, layer)]
-    for reason, time_us, usual, others in sorted(found, key=lambda each: not each.others)[:1]:
+    doubts = [each for layer in layers if it.judge for each in insertions(it.readings, layer)]
+    for reason, time_us, usual, others in sorted(doubts, key=lambda each: not each.others)[:1]:
         when = _time(time_us, next(each.start_us for layer in layers for each in layer))
         who = some([*map(name, others)], 1)
         both = f"SEVERAL authors: {some([*map(name, usual)], 1)} and {who}."

@@ -88,15 +88,15 @@ class _Private:
         """Yields an episode's first reading with an author that its very first one lacks."""
         times_us = self._times_us
         own = self._signed[bisect_left(times_us, it.start_us) : bisect_right(times_us, it.until_us)]
-        found = [
+        foreign = [
             Insertion(Reason.OTHERS, time_us, own[0][1], others)
             for time_us, authors in own
             if (others := _without(authors, own[0][1]))
         ]
-        if found and found[-1].time_us == it.until_us and not it.is_open:
-            yield found[-1]._replace(reason=Reason.OTHER_END)
+        if foreign and foreign[-1].time_us == it.until_us and not it.is_open:
+            yield foreign[-1]._replace(reason=Reason.OTHER_END)
         else:
-            yield from found[:1]
+            yield from foreign[:1]
 
 
 class _Public:

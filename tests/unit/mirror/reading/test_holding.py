@@ -152,20 +152,37 @@ def test_a_limit_that_is_lowered_after_the_last_reading_gives_no_minutes(public,
         ("protects alarms", "35m in total", "open"),
     ],
 )
-def test_a_late_cold_sample_dismisses_no_protected_alarm(public, line, length, state):
+@pytest.mark.parametrize("kind", ["fired", "private"])
+def test_a_late_cold_sample_dismisses_no_protected_alarm(tmp_path, kind, line, length, state):
     when = f"when telemetry.heat > 8 for {length} then raise warm"
-    public.adopt(f"ends only with utility {line} {when}")
-    public.hand(30)
-    public.send([(0, 4.0), (10, 9.0), (25, 10.0), (45, 12.0), (50, 4.0)])
+    samples = [(0, 4.0), (10, 9.0), (25, 10.0), (45, 12.0), (50, 4.0)]
+    with Carried(tmp_path / "mirror.sqlite", tmp_path / "m", is_private=kind == "private") as box:
+        if box.is_private:
+            box.slot()
+        box.adopt(f"ends only with utility {line} {when}")
+        box.hand(30)
+        box.send(samples)
+        box.settle()
+        box.send([(27, 4.0)])
+        box.settle()
+        (row,) = (it for it in box.alarms(state) if it.name == "warm")
+        assert (row.verdict, row.firings) == ("unfounded", kind == "fired")
+        if state == "open":
+            (alarm,) = box.query(alarms.page, AlarmFilter(name="warm")).items
+            assert "not borne out by the readings" in alarm.summary
+            box.run(op.close_alarm("box", "warm", alarm.version))
+            box.settle()
+            assert [it.name for it in box.alarms("closed")] == ["warm"]
+
+
+def test_a_late_cold_sample_dismisses_no_protected_total_of_short_spells(public):
+    when = "when telemetry.heat > 8 for 35m in total then raise warm"
+    public.adopt(f"ends only with utility protects alarms {when}")
+    public.send([(0, 4.0), (10, 9.0), (30, 4.0), (40, 9.0), (60, 4.0)])
     public.settle()
-    public.send([(27, 4.0)])
+    public.send([(11, 4.0)])
     public.settle()
-    assert [it.verdict for it in public.alarms(state) if it.name == "warm"] == ["unfounded"]
-    if state == "open":
-        (alarm,) = public.query(alarms.page, AlarmFilter(name="warm")).items
-        public.run(op.close_alarm("box", "warm", alarm.version))
-        public.settle()
-        assert [it.name for it in public.alarms("closed")] == ["warm"]
+    assert [(it.verdict, it.firings) for it in public.alarms("open")] == [("unfounded", 0)]
 
 
 def recipes():

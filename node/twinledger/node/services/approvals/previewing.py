@@ -122,6 +122,8 @@ def _preview_new(
     if visibility.whole or all(map(visibility.knows, approval.twins)):
         response.binding_changes.extend(_binding_changes(visibility, approval))
         response.unreadable_for.extend(_unreadable_for(approval, signers, visibility))
+    if request.with_conditions:
+        response.conditions.extend(conditions(visibility, approval))
     authors = [asker, *signers.values()] if visibility.whole else [asker]
     with suppress_codes(Code.ACCESS_DENIED):
         simulation, saw_all = simulate_signed(request.operations, authors, visibility, chain_id)
