@@ -88,6 +88,8 @@ def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirr
     for doubt in ("IN PART", "MISSING", "NOT all", "No readings", "NOT shown:", "may exist"):
         assert doubt not in text + calm
 
+    record(carrier, "lift", [(80.5, 12.0)])
+    assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
     record(carrier, "lift", [(84.5, 5.0)])
     assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
     record(carrier, "lift", [(72, 12.0)])  # the first overload again, as if it were the carrier's

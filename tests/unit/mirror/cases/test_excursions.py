@@ -152,6 +152,50 @@ def test_an_end_in_the_last_hour_is_in_doubt_without_its_author(trips, answer, m
     )
 
 
+@pytest.mark.parametrize(
+    ("after", "inserted", "doubt"),
+    [("10:30", "10:22", "ADDED LATER"), ("10:55", "10:59", "polar/admin")],
+)
+def test_a_reading_that_is_inserted_while_the_logger_sends_is_in_doubt(
+    trips, answer, after, inserted, doubt
+):
+    for each in shared(trips, box := f"live-{inserted[-2:]}", "10:10", "11:40")[24:72]:
+        trips.record(box, [each])
+        if each[0] == at(after):
+            trips.record(box, [(at(inserted), 5)], by=admin("polar"))
+    assert doubt in answer(trips.evidence(box, at("09:00"), at("13:00")))
+
+
+def test_a_spell_with_a_late_hour_needs_the_author_of_its_end(trips, answer, monkeypatch):
+    samples = shared(trips, "ended", "09:10", "10:00")
+    for batch in (samples[:36:2], samples[1:36:2]):
+        trips.record("ended", batch)
+    trips.record("ended", samples[36:48], by=admin("polar"))
+    trips.record("ended", samples[48:])
+    update = excursions._Building._update
+
+    def without_polar(building, version):
+        is_polars = building._hours and version == building._hours[at("10:00")].last_version
+        return None if is_polars else update(building, version)
+
+    monkeypatch.setattr(excursions._Building, "_update", without_polar)
+    assert "ADDED LATER" in answer(trips.evidence("ended", at("08:00"), at("13:00")))
+
+
+def test_uploads_in_one_block_cast_no_doubt_on_the_last_hour(trips, answer):
+    timed = [(Timestamp(us), it) for us, it in shared(trips, "batches", "10:10", "10:50")[:48]]
+    uploads = (op.record("batches", {"temperature": it}) for it in (timed[:42], timed[42:]))
+    trips.append(*map(trips.sign, uploads))
+    trips.run(op.create_twin("later"))
+    assert answer(trips.evidence("batches")).endswith("swift had it the whole time.")
+
+
+def test_the_worst_of_several_shorter_spells_names_its_custodian(trips, answer):
+    trips.log(trips.carried("both"), ("09:00", "09:05"), ("10:30", "10:45"))
+    text = answer(trips.evidence("both", at("08:00"), at("12:00")))
+    assert text.endswith("polar 5 minutes and swift 15 minutes, peak 13.0 with swift.")
+
+
 def test_warm_readings_that_join_two_spells_are_in_doubt(trips, answer):
     samples = shared(trips, "joined", "10:40", "12:20")
     between_us = range(at("11:00"), at("12:00"), 5 * MINUTE_US)
