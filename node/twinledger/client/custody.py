@@ -11,7 +11,7 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import LinkName, TwinName
 from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
-from twinledger.client.approvals.conditions import check_unshown
+from twinledger.client.approvals.conditions import require_no_alarm
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
@@ -120,8 +120,8 @@ class CustodyChanges:
             relationship: The relationship from a twin to those that it contains.
             expires_seconds: How long it can be accepted; at most 30 days.
             dry_run: Only check it.
-            authors: With an operator of the receiver among them, it takes place at once, unless a
-                twin has an open alarm or you may not read all of it: ALARM_UNSEEN.
+            authors: With an operator of the receiver among them, it takes place at once, if
+                the ledger shows you that no twin has an open alarm; else ALARM_UNSEEN.
             timeout_seconds: The timeout of each read and transaction.
 
         Raises:
@@ -142,14 +142,14 @@ class CustodyChanges:
                 reason = reason_for(changes)
                 terms = AskingTerms(reason, (), expires_seconds, dry_run, seconds)
                 return replace(result, approval=await Asker(writer, terms).ask(changes))
+            if signers and not (custody.report and receiver == custody.owner):
+                shown = await ApprovalReads(writer.session, None).conditions(changes, seconds)
+                require_no_alarm([twin_id, *parts], shown, receiver)
             outcome = await writer.apply(changes, seconds, authors, dry_run)
             if isinstance(outcome, Simulation):
                 return replace(result, simulation=outcome)
             return replace(result, receipt=outcome)
 
-        if signers:
-            shown = await ApprovalReads(writer.session, None).conditions(changes, seconds)
-            warn(check_unshown([twin_id, *parts], shown, receiver))
         if photo is not None and not dry_run:
             await send(dry_run=True)  # a hand-over that cannot take place leaves no file
             await _attach(writer, changes[0], custody, Path(photo), seconds)
@@ -285,8 +285,11 @@ async def _refuse_pending(
 ) -> None:
     """Refuses a second offer. Of two that are made in the same moment, only one can be accepted."""
     reads = ApprovalReads(writer.session, None)
-    # Anybody can ask about any twin, and must not hold it up by that.
+    # Anybody can ask about any twin, and must not hold it up by that. Nor must a custodian that
+    # the owner has reported.
     givers = {custody.custodian, *[custody.owner] * bool(custody.report)}
+    if custody.report and _own_member(writer) == custody.owner:
+        givers = {custody.owner}
     async with aclosing(reads.many(0, open_only=True)) as approvals:
         async for approval in approvals:
             offers = (each.hand_over for each in approval.operations)

@@ -215,8 +215,10 @@ def _objections(
         raw = state.get(series_key(twin.twin_id, batch.series))
         if raw and batch.times_us and batch.times_us[0] <= SeriesSpan.decode(raw).latest_us:
             yield from protection.to_backfill(series_leaf_key(batch.series), [asker])
-    for series in filter(None, [operation.correct_samples.series, *operation.erase_series.series]):
+    if series := operation.correct_samples.series:
         yield from protection.to_rewrite(series_leaf_key(series), "")
+    for series in operation.erase_series.series:
+        yield from protection.to_erase(series_leaf_key(series))
     yield from protection.to_close(operation.close_alarm.name)
     if operation.HasField("migrate_twin"):
         yield from protection.to_migrate()

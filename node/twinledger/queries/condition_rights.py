@@ -32,7 +32,8 @@ def condition_rights(
     """Returns the rights by which the caller sees a twin's condition; None if it sees none."""
     state, reader, time_us = visibility.state, visibility.reader, visibility.time_us
     is_receiver = reader.member == move.receiver and reader.role in KEEPERS
-    if not (is_receiver and is_offered(state, approval, twin, move)):
+    # An approval without a number is a draft, which nobody has signed.
+    if not (is_receiver and approval.number and is_offered(state, approval, twin, move)):
         return visibility if visibility.reads_all_of(twin.twin_id) else None
     if move.is_sale:
         return visibility

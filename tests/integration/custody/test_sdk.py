@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 from twinledger.client import Code, CustodyKind, LedgerError, LedgerWarning, Permission
+from twinledger.client import custody as handing
 from twinledger.client import operations as op
 from twinledger.node.services.approvals import conditions
 from twinledger.twins.private import legs
@@ -164,6 +165,44 @@ def test_a_hand_over_with_both_keys_stops_unless_the_box_is_shown_to_have_no_ala
     site.client().access.revoke(box, "custodian", [Permission.READ], path="event/audit")
     assert "may not read all" in refusal(at_once, POLAR, SWIFT).detail
     assert holder(site, box) == "polar"
+
+
+def test_a_hand_over_with_both_keys_stops_if_only_a_mirror_could_know_an_alarm(site, box):
+    rule = f'rule {box} for twin "{box}" when telemetry.heat > 8 for 30m in total then raise warm'
+    site.client().rules.add(rule, accept=True)
+    both = [site.identity(DOCK), site.identity(POLAR)]
+    error = refusal(site.client(DOCK).custody.hand_over, box, "polar", authors=both)
+    assert "only a mirror knows" in error.detail
+
+
+def test_an_offer_of_a_reported_custodian_does_not_hold_up_the_owner(site, box):
+    accept(site, POLAR, offer(site, DOCK, box, "polar"))
+    site.client().custody.report(box, "no answer", lost=False)
+    asking = op.ask_approval([op.hand_over(box, "polar", "swift")], ["member:polar:admin"], "hold")
+    site.client(POLAR).submit(asking)
+    assert site.client().custody.hand_over(box, "maker").receipt.committed
+
+
+def test_a_draft_of_an_approval_shows_no_condition_to_who_may_not_read_the_box(
+    site, box, monkeypatch
+):
+    site.client().access.revoke(box, f"identity:{DOCK}", [Permission.READ], path="event/audit")
+    accept(site, POLAR, offer(site, "maker", box, "polar"))
+    site.client().custody.report(box, "no answer", lost=False)
+    handing_over = handing.handing_over
+
+    async def planned(*arguments):
+        """Has the client ask for a draft in which its own member receives the box."""
+        record, changes = await handing_over(*arguments)
+        changes[0].hand_over.receiver = "maker"
+        return record, changes
+
+    def at_once(name):
+        both = [site.identity(name), site.identity(SWIFT)]
+        return site.client(name).custody.hand_over(box, "swift", authors=both)
+
+    monkeypatch.setattr(handing, "handing_over", planned)
+    assert "may not read all" in refusal(at_once, DOCK).detail
 
 
 def test_a_search_that_runs_out_of_time_says_where_it_stopped(site, box, monkeypatch):

@@ -48,6 +48,7 @@ class Contracts(Allowances):
         covered = covered_by(tree)
         parts = {it: covered[it] if it in second.get("protects", ()) else set() for it in covered}
         granted = covered["results"] if "writes_without_grant" in second else set()
+        parts["lasting"] = covered["readings"] if parts["alarms"] else parts["readings"]
         return parts | {"granted": granted, "parties": second["parties"], "version": version}
 
     def has_contracts(self) -> bool:
@@ -94,7 +95,8 @@ class Contracts(Allowances):
             return bool(written | it["settings"] | it["readings"])
         if kind == "record" and any(self.speaks(party, _DEVICE) for party in it["parties"]):
             return False
-        guarded = written | it["settings"] if kind == "put_content" else it["readings"]
+        guarded = it["lasting" if kind == "erase_series" else "readings"]
+        guarded = written | it["settings"] if kind == "put_content" else guarded
         return any(meet(path, guarded) for path in paths)
 
     def objects_to_change(self, it: Map, m: Any, change: Any) -> bool:

@@ -59,21 +59,26 @@ def require_conditions(
             raise LedgerError(Code.BAD_HAND_OVER, detail, next_step=advice)
 
 
-def check_unshown(
+def require_no_alarm(
     twin_ids: Sequence[str], conditions: Sequence[TwinCondition], receiver: str
-) -> list[Finding]:
-    """Returns the notes for a hand-over that both sides sign at once, so that nobody looks first.
+) -> None:
+    """Checks a hand-over that both sides sign at once, so that nobody looks first.
 
     Raises:
         LedgerError: ALARM_UNSEEN if a twin has an open alarm, or if that cannot be told.
     """
-    advice = f"Hand it over without a second key. Then {receiver} gets an offer that shows them."
+    advice = f"Hand it over without a second key. Then {receiver} gets an offer, and looks first."
     if text := " ".join(it for each in conditions for it in alarm_sentences(each)):
         raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."), next_step=advice)
-    if hidden := sorted({*twin_ids} - {each.twin_id for each in conditions}):
-        detail = f"you may not read all of {hidden[0]}, so it may have open alarms"
+    known = {it.twin_id: it for it in conditions}
+    for twin_id in twin_ids:
+        if (it := known.get(twin_id)) is None:
+            detail = f"you may not read all of {twin_id}, so it may have open alarms"
+        elif it.has_mirror_alarms or it.unchecked_before_us:
+            detail = f"{twin_id} may have alarms that only a mirror knows"
+        else:
+            continue
         raise LedgerError(Code.ALARM_UNSEEN, detail, next_step=advice)
-    return [Finding("CONDITION", it, Weight.NOTE) for it in limit_sentences(conditions)]
 
 
 def check_seen(

@@ -215,13 +215,14 @@ class AlarmTable:
         is_dismissed = is_unfounded and not self._is_protected(alarm)
         state, wake_us = AlarmState.UNFOUNDED if is_dismissed else AlarmState.OPEN, None
         # If a new firing or date puts an episode beyond its closing, it has returned too.
-        keeps_closing = alarm.kind in (Kind.EPISODE, Kind.TOTAL) and not is_unfounded
+        keeps_closing = alarm.kind in (Kind.EPISODE, Kind.TOTAL) and not is_dismissed
         version = alarm.closed_version if keeps_closing else None
         for closing in self.closings(alarm):
-            version, return_us = (
-                closing[0],
-                None if is_unfounded else self._return_us(alarm, closing),
-            )
+            version, return_us = closing[0], None
+            if not is_unfounded:
+                return_us = self._return_us(alarm, closing)
+            elif keeps_closing and (alarm.state, alarm.closed_version) == (state, version):
+                return_us = 0  # it had returned, so only a newer closing ends it
             if return_us is None or return_us > self.now_us:
                 state, wake_us = AlarmState.CLOSED, return_us
                 break
@@ -230,6 +231,8 @@ class AlarmTable:
     def _is_protected(self, alarm: Alarm) -> bool:
         """Returns whether only its rule's parties may end it. One side can send late samples."""
         if alarm.kind not in (Kind.EPISODE, Kind.TOTAL):
+            return False
+        if alarm.state == AlarmState.UNFOUNDED and not alarm.firings:
             return False
         second = condition_of(self.view, alarm.rule, alarm.rule_version).rule.second
         return second is not None and ALARMS in second.protects

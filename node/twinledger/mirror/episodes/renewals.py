@@ -217,6 +217,10 @@ def _without_episode(matching: Matching, row: Alarm, firing: Firing | None) -> A
         return alarm._replace(verdict=Verdict.AGREED if firing else Verdict.MISSED)
     if firing and not lookups.is_refutable(view, track, span[0], firing.height):
         return alarm._replace(verdict=Verdict.NOT_CHECKED, holds=None)
+    is_news = not row.firings and row.verdict != Verdict.UNFOUNDED
+    if is_news and (row.held_us or 0) < track.inputs.condition.duration_us:
+        # It only rested on a last value that seemed to hold, so no contract keeps it open.
+        alarm = alarm._replace(state=AlarmState.UNFOUNDED)
     return alarm._replace(verdict=Verdict.UNFOUNDED)
 
 

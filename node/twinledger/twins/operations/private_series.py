@@ -417,7 +417,7 @@ def erase(state: StateDraft, message: EraseSeries, context: Context) -> Event:
     edit, owner, named = _begin_restricting(state, message, context)
     if protection:
         for path in map(series_leaf_key, message.series):
-            require_consent(state, protection.to_rewrite(path, "erases it"), context)
+            require_consent(state, protection.to_erase(path), context)
     height, changed = context.height, set[str]()
     for series in named:
         after = [*series.bindings]

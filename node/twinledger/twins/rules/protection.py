@@ -24,6 +24,7 @@ from twinledger.twins.records import PROPERTY_FORM, TwinRecord, leaf_origin
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.definitions import (
     PROTECTABLE,
+    READINGS,
     RESULTS,
     Definition,
     Terms,
@@ -54,6 +55,8 @@ class Contract:
     results: tuple[str, ...]
     alarms: tuple[str, ...]
     granted: tuple[str, ...]
+    lasting: tuple[str, ...]
+    """The series that one side cannot erase. An erasure would also remove their alarms."""
 
     @staticmethod
     def of(version: str, definition: Definition) -> Contract | None:
@@ -65,9 +68,9 @@ class Contract:
             definition.protectable(word) if word in second.protects else () for word in PROTECTABLE
         )
         granted = definition.protectable(RESULTS) if second.writes_without_grant else ()
-        return Contract(
-            version, second.terms, second.protects, readings, settings, results, alarms, granted
-        )
+        lasting = definition.protectable(READINGS) if alarms else readings
+        paths = readings, settings, results, alarms, granted, lasting
+        return Contract(version, second.terms, second.protects, *paths)
 
     def is_author(self, identity: str) -> bool:
         """Returns whether an author is any version of its rule."""
@@ -188,10 +191,16 @@ class Protection:
                 yield self._objection(each, hidden, "makes it private")
 
     def to_rewrite(self, path: str, change: str) -> Iterator[Objection]:
-        """To correcting or erasing a series."""
+        """To correcting a series."""
         for each in self._others(""):
             if _first_near(path, each.readings):
                 yield self._objection(each, path, change)
+
+    def to_erase(self, path: str) -> Iterator[Objection]:
+        """To erasing a private series."""
+        for each in self._others(""):
+            if _first_near(path, each.lasting):
+                yield self._objection(each, path, "erases it")
 
     def to_backfill(self, path: str, authors: Iterable[IdentityRecord]) -> Iterator[Objection]:
         """To samples that are not newer than a series' latest, and so can cut an episode short.

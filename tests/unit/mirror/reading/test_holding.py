@@ -185,6 +185,50 @@ def test_a_late_cold_sample_dismisses_no_protected_total_of_short_spells(public)
     assert [(it.verdict, it.firings) for it in public.alarms("open")] == [("unfounded", 0)]
 
 
+PROTECTED = "ends only with utility protects alarms when telemetry.heat > 8 for 30m"
+
+
+def test_a_protected_alarm_that_has_returned_needs_a_new_closing(box):
+    box.adopt(f"{PROTECTED} in total then raise warm")
+
+    def close():
+        (alarm,) = box.query(alarms.page, AlarmFilter(name="warm")).items
+        box.run(op.close_alarm("box", "warm", alarm.version))
+        box.settle()
+        assert not box.alarms("open")
+
+    box.send([(0, 4.0), (10, 9.0), (25, 9.0), (45, 9.0)])
+    box.settle()
+    close()
+    box.send([(65, 20.0), (85, 25.0), (105, 25.0), (110, 4.0)])
+    box.settle()
+    box.send([(it + 0.1, 4.0) for it in (10, 25, 45, 65, 85, 105)])
+    box.settle()
+    assert [it.verdict for it in box.alarms("open")] == ["unfounded"]
+    close()
+
+
+def test_a_protected_alarm_that_only_rested_on_a_batchs_last_value_is_dismissed(box):
+    box.adopt(f"{PROTECTED} in total then raise warm")
+    box.send([(50, 4.0), (55, 9.0)])
+    box.settle()
+    box.settle(60)
+    assert len(box.alarms("open")) == 1
+    box.send([(60, 4.0)])
+    box.settle()
+    box.restart()
+    box.settle(600)
+    assert (box.alarms("open"), len(box.alarms("unfounded"))) == ([], 1)
+
+
+def test_one_party_cannot_remove_a_protected_alarm_by_erasing_its_series(public):
+    public.run(op.bind_series("box", ["heat"], ["member:utility", "member:maker"]))
+    public.adopt(f"{PROTECTED.replace('utility', 'utility, maker')} then raise warm")
+    erasure = op.erase_series("box", ["heat"])
+    assert public.chain.outcome(erasure) == "PARTY_MISSING"
+    assert public.chain.outcome(erasure, by=BOTH) == "COMMITTED"
+
+
 def recipes():
     page = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
     section = page.partition("## Who had it when")[2].partition("\n## ")[0]
