@@ -22,7 +22,9 @@ from twinledger.portal.web.errors import status_of
 from twinledger.portal.web.principals import can_sign, choices_of, login_of
 from twinledger.proofs.wording.phrases import plural
 
-STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
+STYLES: Final = "".join(
+    each.read_text(encoding="utf-8") for each in sorted(Path(__file__).parent.glob("*.css"))
+)
 _PATIENCE_S: Final = 1.0
 """A page that takes longer is sent as far as it is, and says what it is still loading."""
 
