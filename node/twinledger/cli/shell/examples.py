@@ -1,4 +1,4 @@
-"""What every command has: `--json`, and a help that ends with an example, printed verbatim."""
+"""What every command has: `--json`, `--explain`, and a help that ends with an example, printed verbatim."""
 
 from collections.abc import Callable
 from difflib import get_close_matches
@@ -7,7 +7,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import remember_options
-from twinledger.cli.shell.output import use_json
+from twinledger.cli.shell.output import explanations, use_json
 
 _SIMILARITY_MIN: Final = 0.75
 """Enough for a slip of the finger, but too much to answer `delete` with `relate`."""
@@ -28,7 +28,11 @@ class ExampledCommand(click.Command):
         self.params = [
             it for it in self.params if not isinstance(it, SharedOption) or own.isdisjoint(it.opts)
         ]
-        if json and not isinstance(self, click.Group):
+        if isinstance(self, click.Group):
+            return
+        text = "Also print the general caveats and the details."
+        self.params.append(click.Option(["--explain"], is_flag=True, help=text))
+        if json:
             text = "Print JSON; errors too, as one object on standard error."
             self.params.append(click.Option(["--json"], is_flag=True, help=text))
 
@@ -37,7 +41,8 @@ class ExampledCommand(click.Command):
         remember_options(ctx)
         if ctx.params.pop("json", False):
             use_json()
-        return super().invoke(ctx)
+        with explanations(wanted=ctx.params.pop("explain", False)):
+            return super().invoke(ctx)
 
     def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Ends the help with the example."""

@@ -19,6 +19,8 @@ from twinledger.proofs.checking import rendering
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"
+_EXPLAIN: Final = "twinledger.cli.explain"
+_ABRIDGED: Final = "twinledger.cli.abridged"
 _WARNINGS: Final = "twinledger.cli.warnings"
 _WARNINGS_MAX: Final = 1000
 _OWN_NAMES: Final[dict[str, Callable[[str], str]]] = {
@@ -37,6 +39,31 @@ def use_json() -> None:
 def wants_json() -> bool:
     """Returns whether the running command was given `--json`."""
     return _JSON in click.get_current_context().meta
+
+
+@contextmanager
+def explanations(*, wanted: bool) -> Iterator[None]:
+    """Runs a command with or without `--explain`; says at its end if that would have added text."""
+    meta = click.get_current_context().meta
+    meta[_EXPLAIN] = wanted
+    try:
+        yield
+    finally:
+        if meta.pop(_ABRIDGED, False) and not wants_json():
+            click.echo("(--explain says more)", err=True)
+
+
+def explains() -> bool:
+    """Returns whether to print a general caveat or a detail. Ask only if there is one to print."""
+    meta = click.get_current_context().meta
+    meta[_ABRIDGED] = not meta.get(_EXPLAIN)
+    return not meta[_ABRIDGED]
+
+
+def print_notes(*notes: str) -> None:
+    """Prints general caveats and details with `--explain`."""
+    if notes and explains():
+        print_sentence("\n".join(notes))
 
 
 def print_answer(content: Any, text: str) -> None:
