@@ -1,5 +1,6 @@
 """Refuses positions that the ledger would accept and keep, though they are not on the globe."""
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from twinledger.ledger.canonical import CanonicalValue
@@ -19,13 +20,18 @@ def check_positions(value: CanonicalValue) -> None:
         name = value.get("type")
         schema = STANDARD.get(name[:1].lower() + name[1:]) if isinstance(name, str) else None
         if schema and schema.fit({"type": name, "coordinates": value.get("coordinates")}):
-            if str(value.get("unit", "degrees")).lower().startswith(("deg", "°")):
+            if is_in_degrees(value):
                 _check_coordinates(value["coordinates"])
         else:
             check_positions([*value.values()])
     elif isinstance(value, list):
         for item in value:
             check_positions(item)
+
+
+def is_in_degrees(geometry: Mapping[str, CanonicalValue]) -> bool:
+    """Returns whether a geometry names no unit other than degrees."""
+    return str(geometry.get("unit", "degrees")).lower().startswith(("deg", "°"))
 
 
 def _check_coordinates(coordinates: Any) -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
+from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX, is_in_degrees
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.reading import twins
@@ -77,6 +77,17 @@ def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Itera
             if _point(x, y, geographic):
                 yield Source((key,), geographic)
                 break
+
+
+def on_globe(value: CanonicalValue) -> Point | None:
+    """Returns the longitude and latitude that a value holds; None for any other value.
+
+    The member `crs`, or a `unit` that is not degrees, says that its numbers mean something else.
+    """
+    if not isinstance(value, dict) or "crs" in value or not is_in_degrees(value):
+        return None
+    x, y, geographic = _unpacked(value)
+    return _point(x, y, geographic) if geographic else None
 
 
 def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bool]:

@@ -11,15 +11,17 @@ from typing import Final
 
 from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.mirror.graphs.coordinates import on_globe
 from twinledger.mirror.reading.models import models_of, path_label, schema_at
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import words
+from twinledger.portal.explorer import atlas, words
 from twinledger.twins.models.describing import Part, plain_label, unit_at
 from twinledger.v1.model_pb2 import ComplexSchema
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")
 _CHOICES_MAX: Final = 50
 _FIELDS_MAX: Final = 8
+_COORDINATES: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +58,7 @@ class Vocabulary:
         return unit_at(self.parts, _path(key))
 
     def value(self, key: str, content: CanonicalValue) -> str:
-        """Returns a value for a glance: `6.68 m`, or `Original` for a value of an enum."""
+        """Returns a value for a glance: `6.68 m`, `near Kassel, Germany`, `Original` for an enum."""
         named = self.enum_name(key, content) or self._object(key, content, self.value)
         return named or words.value(content, self.unit(key))
 
@@ -64,6 +66,8 @@ class Vocabulary:
         """Returns a value with all its digits, or with its name: `Original (1)`."""
         stored = self._object(key, content, self.exact) or words.exact(content, self.unit(key))
         name = self.enum_name(key, content)
+        if (point := on_globe(content)) and stored == atlas.coordinates(point):
+            name = atlas.locality(point)
         return f"{name} ({stored})" if name and name.casefold() != stored.casefold() else stored
 
     def enum_name(self, key: str, content: CanonicalValue) -> str:
@@ -101,6 +105,8 @@ class Vocabulary:
     ) -> str:
         """Returns `(Length 13.4 m, Wall Foam)` for a small, flat object of the model; else ""."""
         if not isinstance(content, dict) or not 0 < len(content) <= _FIELDS_MAX:
+            return ""
+        if len(content) == _COORDINATES and on_globe(content):
             return ""
         labels = self.fields(key)
         if any(name not in labels or isinstance(x, list | dict) for name, x in content.items()):

@@ -15,7 +15,8 @@ from twinledger.ledger.escapes import path_name, relationship_name
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable, shortened
-from twinledger.portal.explorer import viewer_zone
+from twinledger.mirror.graphs.coordinates import on_globe
+from twinledger.portal.explorer import atlas, viewer_zone
 from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import short_name
@@ -53,6 +54,8 @@ def number(figure: float) -> str:
 
 def exact(content: CanonicalValue, unit: str = "") -> str:
     """Returns a value like `value`, but a number with all digits that are not rounding errors."""
+    if point := on_globe(content):
+        return atlas.coordinates(point)
     if not isinstance(content, float) or _may_be_year(content, unit):
         return value(content, unit)
     return f"{content:,.15g}\N{NO-BREAK SPACE}{units.symbol(unit)}".rstrip()
@@ -81,7 +84,7 @@ def size(count_bytes: int) -> str:
 
 
 def value(content: CanonicalValue, unit: str = "") -> str:
-    """Returns a value with the symbol of its DTDL unit: `6.68 m`."""
+    """Returns a value with the symbol of its DTDL unit: `6.68 m`; or `near Kassel, Germany`."""
     if isinstance(content, float) and _may_be_year(content, unit):  # as in figures over a period
         content = int(content)
     match content:
@@ -95,6 +98,8 @@ def value(content: CanonicalValue, unit: str = "") -> str:
             return printable(content, phrases.TEXT_CHARACTERS_MAX) or "an empty text"
         case Timestamp():
             return moment(content.us)
+        case dict() if point := on_globe(content):
+            return atlas.locality(point) or atlas.coordinates(point, 2)
         case _:
             return phrases.value(content)
 

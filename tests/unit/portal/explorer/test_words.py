@@ -10,6 +10,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.portal.explorer import words
 from twinledger.portal.explorer.slider import round_step_us
+from twinledger.portal.explorer.vocabulary import PLAIN
 from twinledger.proofs.wording import units
 
 JUNE_2_2025_US = 1_748_822_400 * SECOND_US
@@ -42,6 +43,40 @@ def test_a_value_is_rounded_and_has_its_unit(value, unit, text):
 def test_a_number_beside_a_round_limit_is_not_rounded_onto_it(number):
     assert float(words.number(number).replace(",", "")) == number
     assert words.number(round(number) * (1 + 1e-12)) == f"{round(number):,}"
+
+
+@pytest.mark.parametrize(
+    ("value", "text"),
+    [
+        ({"lat": 51.3, "lon": 9.48}, "near Kassel, Germany"),
+        ({"Latitude": 53.55, "Longitude": 9.93, "height": 3}, "near Hamburg, Germany"),
+        ({"type": "Point", "coordinates": [7.8, 55.47]}, "41 km west of Esbjerg, Denmark"),
+        ({"type": "Point", "coordinates": [-30.126, -40]}, "40° S, 30.13° W"),
+        ({"lat": 0, "lng": 0}, "0° N, 0° E"),
+        ({"lat": 90, "lng": -180}, "90° N, 180° W"),
+    ],
+)
+def test_a_position_on_the_globe_reads_as_a_place(value, text):
+    assert PLAIN.value("telemetry/position", value).replace("\xa0", " ") == text
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        {"lat": 91, "lon": 9.48},
+        {"lat": True, "lon": "9"},
+        {"x": 9.48, "y": 51.3},
+        {"type": "Point", "coordinates": [9.48, 51.3], "unit": "m"},
+        {"type": "Point", "coordinates": [9.48, 51.3], "crs": "hall"},
+    ],
+)
+def test_other_coordinates_are_no_place(value):
+    assert "°" not in PLAIN.exact("telemetry/position", value)
+
+
+def test_an_exact_position_has_its_coordinates():
+    text = PLAIN.exact("telemetry/position", {"lat": 51.312345, "lon": 9.48})
+    assert text.replace("\xa0", " ") == "near Kassel, Germany (51.312345° N, 9.48° E)"
 
 
 def test_an_exact_number_keeps_its_digits_but_not_its_rounding_errors():

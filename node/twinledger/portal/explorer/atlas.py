@@ -1,0 +1,88 @@
+"""The towns and outlines that ship with the explorer. Nothing is downloaded.
+
+``scripts/atlas_generator.py`` makes the files in ``data``, whose numbers are hundredths of a
+degree. The towns are four lists: names, countries, longitudes and latitudes, largest town first.
+An outline is a list of steps, east and north in turn, from the point (0, 0).
+"""
+
+import json
+import lzma
+import math
+from collections import defaultdict
+from functools import cache
+from importlib import resources
+from typing import Any, Final, NamedTuple
+
+from twinledger.mirror.graphs.layout import Point
+
+_KM_PER_DEGREE: Final = 111.2
+_NEAR_KM: Final = 10
+_REACH_KM: Final = 100
+"""Less than a degree of latitude, so that a search needs only the cells around a position."""
+_CELLS_ASIDE: Final = range(-3, 4)
+"""At the northernmost towns, `_REACH_KM` are three degrees of longitude."""
+_BEARINGS: Final = (
+    "north", "north-east", "east", "south-east", "south", "south-west", "west", "north-west",
+)  # fmt: skip
+
+
+class Town(NamedTuple):
+    """A town of 15,000 people or more."""
+
+    name: str
+    country: str
+    point: Point
+
+
+def locality(point: Point) -> str:
+    """Returns `near Kassel, Germany` or `40 km west of Kassel, Germany`; empty far from any."""
+    x, y = round(point[0]), round(point[1])
+    cells = (((x + dx) % 360, y + dy) for dx in _CELLS_ASIDE for dy in (-1, 0, 1))
+    around = [town for cell in cells for town in _towns_by_cell().get(cell, ())]
+    if not around:
+        return ""
+    town = min(around, key=lambda each: math.hypot(*_offset_km(each.point, point)))
+    east, north = _offset_km(town.point, point)
+    distance_km = math.hypot(east, north)
+    if distance_km > _REACH_KM:
+        return ""
+    name = town.name if town.name == town.country else f"{town.name}, {town.country}"
+    if distance_km <= _NEAR_KM:
+        return f"near {name}"
+    bearing = _BEARINGS[round(math.degrees(math.atan2(east, north)) / 45) % len(_BEARINGS)]
+    return f"{distance_km:.0f}\N{NO-BREAK SPACE}km {bearing} of {name}"
+
+
+def coordinates(point: Point, decimals: int = 12) -> str:
+    """Returns `51.3167° N, 9.5° E`."""
+    sides = (point[1], "NS"), (point[0], "EW")
+    return ", ".join(
+        f"{abs(degrees):.{decimals}f}".rstrip("0").rstrip(".")
+        + f"°\N{NO-BREAK SPACE}{letters[degrees < 0]}"
+        for degrees, letters in sides
+    )
+
+
+def _offset_km(origin: Point, point: Point) -> Point:
+    """Returns how far east and north a point lies from another that is close by."""
+    east = (point[0] - origin[0] + 180) % 360 - 180
+    squeeze = math.cos(math.radians((origin[1] + point[1]) / 2))
+    return east * squeeze * _KM_PER_DEGREE, (point[1] - origin[1]) * _KM_PER_DEGREE
+
+
+@cache
+def _towns() -> list[Town]:
+    rows = zip(*_read("towns.json.xz"), strict=True)
+    return [Town(name, country, (x / 100, y / 100)) for name, country, x, y in rows]
+
+
+@cache
+def _towns_by_cell() -> dict[tuple[int, int], list[Town]]:
+    cells = defaultdict(list)
+    for town in _towns():
+        cells[round(town.point[0]) % 360, round(town.point[1])].append(town)
+    return cells
+
+
+def _read(name: str) -> Any:
+    return json.loads(lzma.decompress((resources.files(__package__) / "data" / name).read_bytes()))
