@@ -4,5 +4,6 @@ Read `answers` and `sentences`, `access` (who may learn what), `listings` (the t
 have alarms) and `descriptions` with `correctors` (a row becomes an answer), then `queries` with
 `coverage` (what a list may lack) and `closing_times`. `exposure` with `exposure_sums` adds up
 time out of range, and `work_orders` finds the other kind of open work. `offered_alarms` has those
-of the twins that change hands.
+of the twins that change hands, and `backdrops` what a chart shows behind its readings.
+`conditions` sums up what needs attention about a twin, with the stale series from `silences`.
 """

@@ -33,10 +33,10 @@ from twinledger.mirror.alarms.coverage import Store
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState
-from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
 
@@ -299,8 +299,4 @@ def _allowed(view: View, columns: Any, where: AlarmFilter) -> list[Sql]:
 
 
 def _is_of(view: View, twin_id: Sql, twins: Filter) -> Sql:
-    twin = alias(schema.twins, "alarms").c
-    query = select(twin.twin_id).where(twin.twin_id == twin_id)
-    if (models := model_scope.wanted(view, twins)) is not None:
-        query = query.where(twin.model.in_(sorted(models)))
-    return (query.where(twin.owner == twins.owner) if twins.owner else query).exists()
+    return view.once((_is_of, twins), partial(Selection.of, view, twins)).includes(twin_id)

@@ -171,12 +171,19 @@ def _warnings(
         anywhere = [AlarmFilter(closed, name=where.name, dismissed=it) for closed, it in states]
         if not any(each.total(it, 1)[0] for it in anywhere for each in listings_of(view, stores)):
             notes.append(f"No event that you may read is named {excerpt(where.name)}.")
+    return (*notes, *doubts(view, stores, where))
+
+
+def doubts(view: View, stores: list[Store], where: AlarmFilter) -> list[str]:
+    """Returns why the alarms of a twin, of a rule or of all twins may be incomplete."""
+    notes = coverage.doubts(view, stores, where.twin_id, where.rule)
     if view.history_from > 1:
-        notes.append(
+        notes.insert(
+            0,
             f"The mirror lacks some blocks before {view.history_from:,}. Their alarms are missing,"
-            " and those that they closed count as open."
+            " and those that they closed count as open.",
         )
-    return (*notes, *coverage.doubts(view, stores, where.twin_id, where.rule))
+    return notes
 
 
 def _alarm(view: View, entry: Entry, seen_us: int | None) -> RaisedAlarm:

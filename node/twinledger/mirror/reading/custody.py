@@ -17,6 +17,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -103,6 +104,15 @@ def of_twin(view: View, twin_id: str, *, limit: int = 100, after: str | None = N
         legs += [(-index, leg) for index, leg in enumerate(owners) if -index < below]
     listed, last = split(legs, limit, lambda pair: pair[:1])
     return paging.page([leg for _, leg in listed], last)
+
+
+def reported() -> Select[Any]:
+    """Returns a query for the twins whose last entry is a report. It ignores rights."""
+    later = alias(schema.custody_entries, "later").c
+    is_over = select(later.number).where(
+        later.twin_id == _ENTRY.twin_id, later.number > _ENTRY.number
+    )
+    return select(_ENTRY.twin_id).where(_ENTRY.kind.in_(_REPORTS), ~is_over.exists())
 
 
 def _starts(view: View) -> Select[Any]:

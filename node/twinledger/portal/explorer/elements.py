@@ -123,8 +123,10 @@ def rule_address(version_id: str, **parameters: str) -> str:
 
 
 def rule_link(version_id: str, classes: str = "", twin: str = "") -> Tag:
-    """Adds `acme/service@2` as a link to that version, with one twin's firings if one is given."""
-    return link(version_id, rule_address(version_id, twin=twin), classes)
+    """Adds `acme/service` as a link to one version, with one twin's firings if one is given."""
+    name, _, version = version_id.partition("@")
+    title = f"Version {version}" if version else None
+    return link(name, rule_address(version_id, twin=twin), classes, title=title)
 
 
 def authors(before: str, identities: Sequence[str], after: str = "", classes: str = "") -> Tag:
@@ -201,7 +203,7 @@ def facts(rows: Mapping[str, str], classes: str = "") -> None:
 
 @contextmanager
 def table(
-    headings: Sequence[ColumnHeading], numeric: Iterable[int] = ()
+    headings: Sequence[ColumnHeading], numeric: Iterable[int] = (), classes: str = ""
 ) -> Iterator[Callable[[], Tag]]:
     """Adds a table, and yields the function that adds its next cell; rows follow by themselves.
 
@@ -210,7 +212,7 @@ def table(
     """
     right = set(numeric)
     labels = []
-    with Tag("table", "table"):
+    with Tag("table", f"table {classes}"):
         with Tag("thead"), Tag("tr"):
             for column, heading in enumerate(headings):
                 with Tag("th", "numeric" if column in right else "", scope="col"):

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from pathlib import Path
@@ -35,28 +35,38 @@ _logger = logging.getLogger("twinledger.mirror.explorer.frame")
 
 
 class Section(NamedTuple):
-    """An entry of the navigation. `icon` is a name in the font Material Icons."""
+    """A list among the pages."""
 
     title: str
     path: str
+
+
+class Entry(NamedTuple):
+    """An entry of the navigation. `icon` is a name in the font Material Icons.
+
+    It leads to its first section, which has the others as tabs.
+    """
+
+    title: str
     icon: str
-    on_phones: bool = True
+    sections: Mapping[str, str]
 
 
-SECTIONS: Final = (
-    Section("Overview", "/", "dashboard"),
-    Section("Inbox", "/inbox", "inbox"),
-    Section("Twins", "/twins", "category"),
-    Section("Compare", "/compare", "leaderboard"),
-    Section("Map", "/map", "map"),
-    Section("Graph", "/graph", "account_tree"),
-    Section("Models", "/models", "menu_book", on_phones=False),
-    Section("Rules", "/rules", "bolt"),
-    Section("Alarms", "/alarms", "notifications"),
-    Section("Approvals", "/approvals", "task_alt", on_phones=False),
-    Section("Blocks", "/blocks", "view_agenda", on_phones=False),
-    Section("Members", "/members", "groups"),
-    Section("Proposals", "/proposals", "how_to_vote", on_phones=False),
+NAVIGATION: Final = (
+    Entry("Overview", "dashboard", {"/": "Overview"}),
+    Entry(
+        "Inbox",
+        "inbox",
+        {"/inbox": "Inbox", "/alarms": "Alarms", "/approvals": "Approvals", "/proposals": "Votes"},
+    ),
+    Entry(
+        "Twins",
+        "category",
+        {"/twins": "Twins", "/compare": "Compare", "/graph": "Graph", "/models": "Models"},
+    ),
+    Entry("Map", "map", {"/map": "Map"}),
+    Entry("Rules", "bolt", {"/rules": "Rules"}),
+    Entry("Audit", "fact_check", {"/blocks": "Blocks", "/members": "Members"}),
 )
 
 
@@ -91,8 +101,19 @@ def heading(title: str, subtitle: str = "", *, above: Section | None = None) -> 
 
 
 def section(title: str) -> Section:
-    """Returns the entry of the navigation with a title."""
-    return next(each for each in SECTIONS if each.title == title)
+    """Returns the section with a title."""
+    title = "Votes" if title == "Proposals" else title
+    every = (each for entry in NAVIGATION for each in entry.sections.items())
+    return next(Section(title, path) for path, name in every if name == title)
+
+
+def _tabs(path: str) -> None:
+    """Adds the links between the sections of an entry, if the path is that of one."""
+    for entry in NAVIGATION:
+        if path in entry.sections and len(entry.sections) > 1:
+            with Tag("nav", "tabs", aria_label=entry.title):
+                for each, title in entry.sections.items():
+                    elements.link(title, each, aria_current="page" if each == path else None)
 
 
 @contextmanager
@@ -104,7 +125,7 @@ def columns() -> Iterator[tuple[Tag, Tag]]:
 
 def search_box(content: str = "") -> None:
     """Adds the box that finds a twin, a rule, a block, a transaction or a member."""
-    label = "Find a twin, rule, block or transaction"
+    label = "Find a twin, a rule or a record"
     with elements.form("/search", "search", role="search"):
         Tag("input", type="search", name="q", defaultValue=content).set(
             placeholder=label, aria_label=label, required=True, maxlength=200
@@ -142,34 +163,28 @@ def _navigation(visit: Visit, current: str) -> Callable[[], Awaitable[None]]:
         with suppress(LedgerError):  # the page itself says what is wrong
             count.write((await visit.ask(waiting.find)).count_text)
 
-    with Tag("nav", aria_label="Sections"):
-        for each in SECTIONS:
-            link = elements.link(each.title, each.path, "" if each.on_phones else "wide-only")
-            link.set(data_icon=each.icon, aria_current="page" if each.title == current else None)
-            if each.path == "/inbox":
+    with Tag("nav", "entries", aria_label="Sections"):
+        for each in NAVIGATION:
+            is_current = current in each.sections.values()
+            link = elements.link(each.title, next(iter(each.sections)))
+            link.set(data_icon=each.icon, aria_current="page" if is_current else None)
+            if each.title == "Inbox":
                 with link:
                     count = elements.text("", "count")
     return count_waiting
 
 
 def _mirror_and_principal(visit: Visit) -> None:
-    """Says whose mirror this is, how far it is, and who is looking."""
+    """Says whose mirror this is, and who is looking."""
     follower, login = visit.mirror.follower, login_of(visit.request)
     with elements.line(classes="whereabouts"):
         with elements.line():
             elements.note(f"Mirror of {follower.identity.partition('/')[0]}")
-            height = elements.note()
             elements.note(f"Time zone: {viewer_zone.name()}")
         _principal(visit, login)
         if login:
             with Tag("form", action="/logout", method="post"):
                 Tag("button", "button", "Log out", type="submit")
-
-    async def describe() -> None:
-        height.write(_height_text(follower.progress))
-
-    height.write(_height_text(follower.progress))
-    visit.follow(describe)
 
 
 def _principal(visit: Visit, login: str | None) -> None:
@@ -189,14 +204,9 @@ def _principal(visit: Visit, login: str | None) -> None:
         elements.line(words.authors([visit.identity]), "note name")
 
 
-def _height_text(progress: Progress) -> str:
-    if progress.height is None:
-        return "Still copying"
-    return f"Certified up to block {progress.height:,}"
-
-
 async def _fill(page: Page, visit: Visit, main: Tag) -> None:
     with main:
+        _tabs(page.path)
         draw_warning = _warning_if_held_up(visit)
         loading = elements.loading(page.section.lower() or "the page").classes("first")
         try:
@@ -232,7 +242,7 @@ def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
             silent = progress.node is None
             headline = "The mirror's node is silent." if silent else "The mirror is held up."
             if progress.height is not None:
-                headline += f" You see the ledger up to block {progress.height:,}."
+                headline += " What you see may be out of date."
             advice = "Start the node; the mirror continues by itself. Verify needs it too."
             reason = progress.error
             details = f"{reason.message} {advice if silent else reason.next_step}"
@@ -265,10 +275,7 @@ def _refusal(visit: Visit, error: LedgerError) -> None:
             )
         case HTTPStatus.FORBIDDEN:
             heading("You may not see this", error.message)
-            advice = (
-                "The ledger's access rules decide what each identity sees here. Ask the owner for"
-                " the right to read it, or log in as somebody who has it."
-            )
+            advice = "Ask the owner for the right to read it, or log in as somebody who has it."
         case _:
             heading("This page cannot be shown", error.message)
             advice = error.next_step

@@ -65,8 +65,8 @@ PAGES: Final = (
     Page("/blocks/{height}", "Blocks", chain.show_block),
     Page("/transactions/{transaction}", "Blocks", chain.show_transaction),
     Page("/members", "Members", members.show_members),
-    Page("/proposals", "Proposals", members.show_proposals),
-    Page("/proposals/{proposal}", "Proposals", members.show_proposal),
+    Page("/proposals", "Votes", members.show_proposals),
+    Page("/proposals/{proposal}", "Votes", members.show_proposal),
     Page("/{_rest:path}", "", _no_such_page),
 )
 

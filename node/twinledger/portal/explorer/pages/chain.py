@@ -13,7 +13,7 @@ from twinledger.mirror.reading.chain import ApprovalAttempt, BlockSummary, Trans
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import claims, elements, frame, updates, verifying, words
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.pages import firings, sentences
+from twinledger.portal.explorer.pages import activity, firings, sentences
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
@@ -37,13 +37,16 @@ async def show_blocks(visit: Visit) -> None:
     subtitle = "The ledger's pages, the newest first. A signature on one covers all before it."
     with frame.heading("Blocks", subtitle).actions:
         frame.search_box()
+    rates = activity.Rates(visit) if after is None else None
     region = Region(
         "blocks",
         lambda: visit.ask(chain.blocks, limit=_PAGE, after=after),
         lambda page: _blocks(visit, page),
     )
     await region.reload()
-    if after is None:
+    if rates:
+        await rates.reload()
+        visit.follow(rates.reload)
         visit.follow(region.keep_up)
 
 

@@ -160,14 +160,13 @@ def _source(listed: Update, *, credited: bool) -> None:
         if credited:
             elements.authors("by ", origin.authors, ", ")
         if change.approval:
-            elements.text("through ")
-            elements.approval_link(change.approval)
+            elements.approval_link(change.approval, "with approval")
             elements.text(", ")
         if change.operation.update_twin.unless_late:
             elements.text("only if not late, ")
         if recorded := recording(listed):
             elements.text(f"{recorded}, ")
-        elements.block_link(origin.height).classes("subtle")
+        elements.link("details", f"/blocks/{origin.height}", title=f"Block {origin.height:,}")
         if _by_rule(listed.entry):
             elements.text(", ")
             cause = origin.transaction_id.hex()

@@ -1,10 +1,7 @@
 """One twin: its values, charts, history and surroundings, all under one time slider."""
 
-import asyncio
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
-
-from nicegui import background_tasks
 
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
@@ -18,6 +15,7 @@ from twinledger.mirror.reading.sql.private import latest
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
     claims,
+    conditions,
     elements,
     frame,
     updates,
@@ -26,9 +24,9 @@ from twinledger.portal.explorer import (
     vocabulary,
     words,
 )
+from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.editing import notes, rights, toolbar
 from twinledger.portal.explorer.editing.rights import Rights
-from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import (
     corrected,
     evidence,
@@ -46,9 +44,6 @@ from twinledger.portal.web.principals import can_sign
 
 _CHARTS_MAX: Final = 3
 _HISTORY_PAGE: Final = 7
-_SETTLED_S: Final = 0.6
-"""The slider rests this long before the node is asked for a proof."""
-_FIRST_ON_PHONES: Final = "stack first-on-phones"
 _Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
 
@@ -88,7 +83,7 @@ def _history(view: View, twin_id: str, until_us: int | None, after: str | None) 
 
 
 def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
-    """Returns a twin's version, and what changes without that: links to it, and fleet rules."""
+    """Returns a twin's version, and what changes without that: links to it, and fleet rights."""
     return (twin.version, twin.incoming, twin.policy.fleet_rules) if twin else (None, ())
 
 
@@ -121,36 +116,48 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
 async def show(visit: Visit) -> None:
     """Fills the page."""
     newest, span, model = await visit.ask(_opening, visit.twin())
-    _heading(visit, newest, model)
+    _heading(newest, model)
+    draw = partial(_draw_condition, visit)
+    condition = Region("its condition", lambda: visit.ask(_condition, newest.id), draw)
     flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
     former = await visit.ask(_former_values, newest) if newest.private_series else []
     page = _TwinPage(visit, newest, span, model, former)
+    await condition.reload()
     await flag.reload()
     await page.move()
     for region in page.notices:
         await region.reload()
         visit.follow(region.keep_up)
-    visit.follow(page.keep_up)
-    visit.follow(flag.keep_up)  # a correction changes another twin
+    for reload in (condition.keep_up, page.keep_up, flag.keep_up):
+        visit.follow(reload)
 
 
-def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
-    heading = frame.heading(twin.id, above=frame.section("Twins"))
-    with heading.badges:
+def _heading(twin: TwinDetail, model: Vocabulary) -> None:
+    with frame.heading(twin.id, above=frame.section("Twins")).badges:
         if twin_name(twin.id) != twin.id:
             elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:
             elements.retired_mark()
         if twin.model:
             elements.model_link(model.kind, twin.model, "badge")
-        elements.badge(f"Owner: {twin.owner}")
-        meaning = "The members certified who wrote what. That is no approval of the thing itself."
-        elements.badge("history signed by the members", "proven").set(title=meaning)
-    with heading.actions:
-        elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
+
+
+def _condition(view: View, twin_id: str) -> tuple[Described, alarms.Listed]:
+    return conditions.of_twins(view, [twin_id])[twin_id], alarms.of_twin(view, twin_id)
+
+
+def _draw_condition(visit: Visit, answer: tuple[Described, alarms.Listed]) -> None:
+    described, listed = answer
+    with elements.card(classes="condition"):
+        conditions.banner(described)
+        alarms.twin_card(visit, described.condition.twin_id, listed)
+
+
+def _proofs_card(visit: Visit, twin: TwinDetail) -> None:
+    with elements.card("Proof", "for a dispute or an audit"), elements.line(classes="beside"):
+        evidence.button(visit, twin.id)
         claim = claims.of_twin(visit, twin.id, has_private_series=bool(twin.private_series))
         verifying.button(visit, claim, "Verify the whole twin")
-        evidence.button(visit, twin.id)
 
 
 def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
@@ -160,20 +167,11 @@ def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
             "open work orders",
             lambda: visit.ask(work_orders.of_twin, twin_id),
             partial(work_orders.twin_card, visit),
-            _FIRST_ON_PHONES,
         ),
-        Region(
-            "open alarms",
-            lambda: visit.ask(alarms.of_twin, twin_id),
-            partial(alarms.twin_card, visit, twin_id),
-            _FIRST_ON_PHONES,
-        ),
-        custody.Card(visit, twin_id, _FIRST_ON_PHONES).region,
         Region(
             "open approvals",
             lambda: visit.ask(approvals.open_on, twin_id),
             partial(approvals.twin_card, twin_id),
-            _FIRST_ON_PHONES,
         ),
         Region(
             "predictions",
@@ -198,9 +196,8 @@ class _TwinPage:
         self._visit, self._id = visit, newest.id
         self._twin: TwinDetail | None = newest
         self._older: str | None = None
-        self._proving: asyncio.Task[None] | None = None
         charted = values_to_chart(newest, model, visit.parameter("chart"))
-        self._main_key = charted[0].key if charted else ""
+        main_key = charted[0].key if charted else ""
         charted += former[: _CHARTS_MAX - len(charted)]
         self._notes_read: list[twin_contents.Note] = []
         self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
@@ -208,11 +205,9 @@ class _TwinPage:
             with wide:
                 self.notices = _notices(visit, self._id)
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
+                self._values = Region("its values", self._load_twin, self._draw_values)
                 with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
-                self._values = Region(
-                    "its values", self._load_twin, self._draw_values, _FIRST_ON_PHONES
-                )
                 self._notes = Region(
                     "its notes", self._load_notes, partial(twin_contents.notes, visit)
                 )
@@ -221,10 +216,11 @@ class _TwinPage:
                 self._files = Region("its files", self._load_files, draw_files)
             if _is_document(newest) and not charted:
                 self._files.move_to_top()
-            elif not is_series(self._main_key):  # its properties say what it is
+            elif not is_series(main_key):  # its properties say what it is
                 history_card.move(wide)
             with narrow:
-                self._proof = Tag("section", "card proof region brief")
+                self.notices.append(custody.Card(visit, self._id, "stack").region)
+                _proofs_card(visit, newest)
                 draw_rules = partial(binding.twin_cards, visit, self._id)
                 self._rules = Region("its rules", self._load_rules, draw_rules)
                 self._around = Region("its surroundings", self._load_around, self._draw_around)
@@ -243,12 +239,6 @@ class _TwinPage:
         await self._files.reload()
         await self._rules.reload()
         await self._around.reload()
-        self._end_proof()
-        if self._twin and (value := self._twin.values.get(self._main_key)):
-            with self._proof:
-                elements.loading("the proof, and checking it")
-            rest_s = _SETTLED_S if self._proving else 0
-            self._proving = background_tasks.create(self._prove(value, rest_s), name="proof")
 
     async def keep_up(self) -> None:
         """Shows new updates, unless the user is looking at the past."""
@@ -267,24 +257,11 @@ class _TwinPage:
         if self._twin and _readings_of(self._twin) != readings:
             for chart in self._charts:
                 await chart.show(self._twin, None)
-            if self._main_key not in self._twin.values:  # it may have expired
-                self._end_proof()
         await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
         if self._twin and _marks_of_change(self._twin) != before:
             if self._older is None:
                 await self._history.keep_up()
             await self._around.keep_up()
-
-    def _end_proof(self) -> None:
-        if self._proving:
-            self._proving.cancel()
-        self._proof.clear()
-
-    async def _prove(self, value: Value, rest_s: float) -> None:
-        await asyncio.sleep(rest_s)
-        if not self._proof.is_deleted:
-            claim = claims.of_value(self._visit, self._id, value, self._words)
-            await verifying.explain(self._visit, claim, self._proof, brief=True)
 
     async def _load_rights(self) -> Rights:
         if self._slider.at_us is not None or not can_sign(self._visit.request):

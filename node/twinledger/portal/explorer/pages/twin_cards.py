@@ -17,6 +17,7 @@ from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading import consortium, details
 from twinledger.mirror.reading.answers import Link, PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.series.arrivals import LATE_US
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import claims, elements, verifying, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
@@ -187,11 +188,10 @@ def _clocks(origin: Origin, sampled_us: int | None = None, credit: str = "by ") 
     stated_us = origin.observed_at_us if sampled_us is None else sampled_us
     recorded = f"recorded {words.moment(origin.block_time_us, stated_us)}"
     with elements.line(classes="note clocks"):
-        elements.authors(credit, origin.authors)
-        if stated_us is not None:
-            elements.line(f"observed {words.moment(stated_us)}")
-        with elements.line():
-            elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
+        is_late = stated_us is not None and origin.block_time_us - stated_us > LATE_US
+        when = recorded if stated_us is None else words.moment(stated_us)
+        elements.link(when, f"/blocks/{origin.height}", "subtle", title=recorded)
+        elements.authors(f", {credit}", origin.authors, f", {recorded}" * is_late)
 
 
 def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
@@ -270,12 +270,12 @@ def connections(visit: Visit, around: Surroundings, at: str) -> None:
     """Adds the relationships that point to the twin and its own, counted by name."""
     twin, over = around.twin, "over " if around.twin.more_incoming else ""
     counts = f"{over}{len(twin.incoming):,} incoming, {len(twin.outgoing):,} outgoing"
-    with elements.card("Connected to", counts if around.groups else ""):
+    if not around.groups:
+        return
+    with elements.card("Connected to", counts):
         for group in around.groups:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 _group(visit, around, group, at)
-        if not around.groups:
-            elements.note("Nothing that you may see.")
         if sum(len(each.links) for each in around.groups) < len(twin.incoming + twin.outgoing):
             with elements.line(classes="entry note"):
                 elements.link("There are more", _graph(twin.id, "around", at, steps=1))
@@ -297,7 +297,7 @@ def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> Non
                     elements.note("Its properties are left out: there are too many.")
                 elif link.properties:
                     elements.note(words.properties(link.properties))
-            verifying.button(visit, claims.of_link(visit, link), classes="button slight")
+            verifying.button(visit, claims.of_link(visit, link))
 
 
 def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> str:
@@ -334,10 +334,10 @@ def _traced(label: str, graph: Graph, at: str, none: str) -> None:
 
 
 def readers(around: Surroundings, model: Vocabulary) -> None:
-    """Adds who may read the twin now: by default, by its own rules, and by its owner's."""
+    """Adds who may read the twin now: by default, by its own rights, and by its owner's."""
     twin = around.twin
     rules, fleet_rules = twin.policy.rules, twin.policy.fleet_rules
-    with elements.card("Who may read this"), elements.line(classes="stack close"):
+    with elements.details("Who may read this", "card"), elements.line(classes="stack close"):
         own = f"{'delegates, ' if around.protocol > 1 else ''}operators and devices"
         who = f"admins and auditors of all members; {own} of {twin.owner}."
         if has_locks := twin.contents or twin.private_series:
@@ -347,7 +347,7 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
         for rule in shown:
             Tag("p", text=_rule(rule, model, twin.policy.owner))
         if twin.policy.partial or max(len(rules), len(fleet_rules)) > _RULES_MAX:
-            elements.note("It has further access rules, which are not shown here.")
+            elements.note("It has further rights, which are not shown here.")
 
 
 def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
@@ -356,16 +356,15 @@ def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
     part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
     subject = operations.subject_phrase(rule.subject.text)
-    source = "an access rule"
-    if isinstance(rule, FleetRule):
-        source = f"a rule of {owner} for all its twins of the model {rule.model}"
-    return f"By {source}, {subject} {may} {rights} {part}{end}."
+    is_for_fleet = isinstance(rule, FleetRule)
+    scope = f" That holds for all twins of this kind that {owner} owns." * is_for_fleet
+    return f"{subject[:1].upper()}{subject[1:]} {may} {rights} {part}{end}.{scope}"
 
 
 def about(around: Surroundings) -> None:
     """Adds the twin's model, owner and version."""
     twin = around.twin
-    with elements.card("About"):
+    with elements.details("About", "card", open=bool(twin.successor) or None):
         with elements.fact("model"):
             elements.model_link(twin.model or "none", twin.model)
         elements.facts({"owner": twin.owner, "updates": f"{twin.version:,}"})

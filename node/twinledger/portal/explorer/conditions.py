@@ -1,0 +1,194 @@
+"""A twin's condition in words: what needs attention, why, since when, and who has the thing."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from twinledger.mirror.alarms import conditions, silences
+from twinledger.mirror.alarms import sentences as alarm_sentences
+from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
+from twinledger.mirror.alarms.conditions import Calm, TwinCondition
+from twinledger.mirror.episodes.alarm_rows import Kind
+from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, vocabulary, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.twins.rules.expressions import Node
+
+_CALM: Final = {
+    Calm.RETIRED: ("Retired", "It takes no more changes."),
+    Calm.HIDDEN: ("Alarms hidden", "You may not read all of its alarms. Ask its owner."),
+    Calm.NOT_CHECKED: ("Not checked", "Some readings are not checked for you, or not yet."),
+    Calm.EMPTY: ("No readings", "So its rules cannot raise an alarm about them."),
+    Calm.STALE: ("No recent readings", "Check its device, or upload its readings."),
+    Calm.UNWATCHED: ("Not watched", "It has no open alarm, and no rule that raises one."),
+    Calm.CLEAR: ("No open alarm", "A rule watches it."),
+}
+_REPORTS: Final = {"lost": "Reported lost", "unanswered": "Custodian does not answer"}
+_COMPARISONS: Final = {
+    ">": "above",
+    ">=": "at or above",
+    "<": "below",
+    "<=": "at or below",
+    "==": "at",
+    "!=": "other than",
+}
+_STATUS: Final = {"over": "it has ended", "still holds": "still going on"}
+_JUNCTIONS: Final = {"&&": " and ", "||": " or "}
+
+
+class Described(NamedTuple):
+    """A condition with its model's words. `triggers` has each rule's condition, if it is short."""
+
+    condition: TwinCondition
+    model: Vocabulary
+    triggers: Mapping[str, str]
+
+
+def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
+    """Returns the conditions of a page of twins."""
+    result = {}
+    for twin_id, it in conditions.of_twins(view, twin_ids).items():
+        model = vocabulary.of_model(view, it.model)
+        alarms = [each.latest or each.newest for each in it.alarms]
+        triggers = {x.rule: trigger(view, x, model) for x in alarms if x.rule}
+        result[twin_id] = Described(it, model, triggers)
+    return result
+
+
+def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> str:
+    """Returns `Temperature above 8 °C`; nothing if the alarm's rule is not as simple as that."""
+    if not alarm.rule or alarm.explanation:
+        return ""
+    rule = silences.condition_named(view, alarm.rule)
+    if alarm.episode and alarm.episode.unit != model.unit(rule.peak_path):
+        return ""  # its limit is in the unit of an earlier model
+    parts = [f"no {model.name(each)}" for each in rule.silent]
+    if not parts or rule.node.name != "literal":
+        parts.append(_clause(rule.node, model, "&&" if parts else ""))
+    return " and ".join(parts) if all(parts) else ""
+
+
+def _clause(node: Node, model: Vocabulary, junction: str) -> str:
+    """Words comparisons of a twin's own values, joined by only one of `and` and `or`."""
+    if node.name in _JUNCTIONS and junction in ("", node.name):
+        parts = [_clause(each, model, node.name) for each in node.arguments]
+        return _JUNCTIONS[node.name].join(parts) if all(parts) else ""
+    if node.name not in _COMPARISONS or not _is_own(value := node.arguments[0]):
+        return ""
+    limit, subject = node.arguments[1], f"{model.name(value.content)} {_COMPARISONS[node.name]}"
+    if limit.name == "literal":
+        return f"{subject} {model.exact(value.content, limit.content)}"
+    return f"{subject} {model.name(limit.content)}" if _is_own(limit) else ""
+
+
+def _is_own(node: Node) -> bool:
+    return node.name == "read" and node.content.startswith(("reported/", "desired/", "telemetry/"))
+
+
+def headline(it: Described) -> str:
+    """Returns a few words, such as `Quality: quarantined`, `Alarm: leak` or `Not watched`."""
+    condition = it.condition
+    parts = [_mark(it.model, each) for each in condition.marks]
+    parts += [_REPORTS[condition.report.kind]] if condition.report else []
+    if names := [words.relationship(each.newest.name) for each in condition.alarms]:
+        parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
+    return " · ".join(map(_capital, parts)) or _CALM[condition.calm][0]
+
+
+def _mark(model: Vocabulary, mark: Value) -> str:
+    return f"{model.name(mark.key)}: {model.value(mark.key, mark.value)}"
+
+
+def _capital(text: str) -> str:
+    return text[:1].upper() + text[1:]
+
+
+def cause(alarm: RaisedAlarm, why: str) -> str:
+    """Returns what happened, when and how it stands. `why` is the result of `trigger`."""
+    if alarm.explanation:
+        return f"{alarm.explanation} Since {words.moment(alarm.time_us)}."
+    text = why or words.relationship(alarm.name)
+    if spell := alarm.episode:
+        in_total = " in total" * (spell.is_sum or alarm.kind is Kind.TOTAL)
+        text += f" for {alarm_sentences.length(spell.held_us)}{in_total}" * bool(spell.held_us)
+        text += f" {'since' if alarm.holds else 'from'} {words.moment(spell.start_us)}"
+        if spell.peak is not None:
+            text += f", at worst {words.exact(spell.peak, spell.unit)}"
+    else:
+        text += "" if alarm.value is None else f" ({words.value(alarm.value)})"
+        text += f" on {words.moment(alarm.time_us)}"
+    status = ", ".join(_STATUS.get(it, it) for it in alarm_sentences.status(alarm).split(", "))
+    return f"{_capital(text)}{f' ({status})' * bool(status)}."
+
+
+def _alarm_cause(it: Described, group: AlarmGroup) -> str:
+    alarm = group.latest or group.newest
+    text = cause(alarm, it.triggers.get(alarm.rule or "", ""))
+    return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
+
+
+def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
+    """Yields a sentence for each thing that needs attention, and one for a stale series."""
+    condition = it.condition
+    yield from (_alarm_cause(it, each) for each in condition.alarms if of_alarms)
+    raising = {(each.latest or each.newest).rule for each in condition.alarms}
+    for mark in (each for each in condition.marks if each.origin.authors[0] not in raising):
+        when, name = words.moment(mark.time_us), it.model.name(mark.key)
+        yield f"A rule set {name} on {when}. It stays so until somebody changes it."
+    if report := condition.report:
+        reason = f": “{report.reason}”" if report.reason else "."
+        yield f"Its owner reported that on {words.moment(report.origin.block_time_us)}{reason}"
+    if silence := condition.silence:
+        since = "yet" if silence.since_us is None else f"since {words.moment(silence.since_us)}"
+        yield f"No reading of {it.model.name(silence.key)} {since}."
+
+
+def holder(it: Described) -> str:
+    """Returns who has the thing and since when, and its owner if that is another."""
+    leg, owner = it.condition.leg, it.condition.owner
+    since = f" since {words.moment(leg.from_us)}" if leg and leg.from_us is not None else ""
+    if leg is None or leg.member == owner:
+        return f"With its owner {owner}{since}."
+    return f"With {leg.member}{since}. Owner: {owner}."
+
+
+def _state(it: Described) -> str:
+    return "trouble" if it.condition.is_troubled else it.condition.calm.name.lower()
+
+
+def mark(it: Described) -> Tag:
+    """Adds the headline with an icon, which differs for each state. Its tooltip says more."""
+    title = " ".join(causes(it)) or _CALM[it.condition.calm][1]
+    return Tag("span", "state", headline(it), data_state=_state(it), title=title)
+
+
+def _earlier_holders(condition: TwinCondition) -> Iterator[str]:
+    """Yields who had it during its newest alarm, unless that is who has it now."""
+    for alarm in (each.latest or each.newest for each in condition.alarms[:1]):
+        if any(not condition.leg or x.member != condition.leg.member for x in alarm.custodians):
+            yield _capital(alarm_sentences.custody(alarm))
+
+
+def entry(it: Described) -> None:
+    """Adds a troubled twin to a list."""
+    twin_id = it.condition.twin_id
+    with elements.line(classes="entry troubled"):
+        with elements.line(classes="grows"):
+            with elements.line(classes="beside"):
+                elements.twin_link(twin_id, retired=it.condition.calm is Calm.RETIRED)
+                elements.text(it.model.kind if it.model.model else "", "quiet")
+                mark(it)
+            for each in causes(it):
+                elements.line(each)
+            elements.note(" ".join([holder(it), *_earlier_holders(it.condition)]))
+        address, label = elements.address(f"/twins/{twin_id}"), "Look into it"
+        elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
+
+
+def banner(it: Described) -> None:
+    """Adds the top of a twin's page. The caller adds its open alarms."""
+    calm = it.condition.calm
+    Tag("h2", "state", headline(it), data_state=_state(it))
+    advice = [_CALM[calm][1]] * (not it.condition.is_troubled or calm is Calm.HIDDEN)
+    elements.line(" ".join([*causes(it, of_alarms=False), *advice, holder(it)]))
