@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -10,26 +11,27 @@ import click
 
 from twinledger.cli.conditions import Inspection, inspection_of, print_inspection
 from twinledger.cli.mirror.options import Files, files_options
-from twinledger.cli.rules.reading import print_text_and_needs
+from twinledger.cli.rules.reading import print_following, print_text_and_needs
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import full_option
+from twinledger.cli.shell.options import full_option, rare_option
 from twinledger.cli.shell.output import (
     confirm,
+    explains,
+    leave_to_explain,
     print_fields,
     print_json,
-    print_sentence,
     print_table,
     time_text,
     wants_json,
     warnings_json,
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.cli.shell.rendering import event_lines
+from twinledger.cli.shell.rendering import event_lines, is_aside_of_sale
 from twinledger.client import (
     AnsweredApproval,
     Approval,
@@ -41,9 +43,8 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client.internal.connection import warn
-from twinledger.client.internal.governing import coming_with
 from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.client.internal.writing import buyers_by_admin
+from twinledger.client.internal.writing import alarm_sentences, buyers_by_admin, limit_sentences
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -63,6 +64,7 @@ _REASON = click.option("--reason", default="", metavar="TEXT", help="Why, for th
 
 @click.group(
     cls=ExampledGroup,
+    everyday="list show approve decline",
     example="""
 twinledger access transfer pack-7 maintenance --ask --reason "end of life" --devnet D
 twinledger approval approve 1 --devnet D --as maintenance/admin
@@ -236,12 +238,13 @@ def _print_rules(operations: Sequence[Operation], rules: Mapping[str, RuleRecord
     unprinted = {**rules}
     for each in operations:
         versions = _agreed_to(each)
-        if each.transfer_twin.rules:
-            coming = coming_with(each.transfer_twin.twin_id, len(versions))
-            print_sentence(f"\n{coming}: {printable(listing(versions))}.")
         for rule in [unprinted.pop(it) for it in versions if it in unprinted]:
-            click.echo(f"\n{rule.id}:")
-            print_text_and_needs(rule)
+            click.echo()
+            if each.HasField("transfer_twin"):
+                print_following(rule)
+            else:
+                click.echo(f"{rule.id}:")
+                print_text_and_needs(rule)
 
 
 def _print_approval(
@@ -280,6 +283,37 @@ def _print_approval(
         print_preview(preview, full=full)
 
 
+def _print_question(
+    approval: Approval,
+    preview: ApprovalPreview | None,
+    rules: Mapping[str, RuleRecord],
+    *,
+    full: bool,
+) -> None:
+    """Prints who asks for what and why, and what it would change."""
+    if full or explains():
+        _print_approval(approval, preview, rules, full=full)
+        return
+    click.echo(f"{printable(approval.asker)} asks ({legible_quote(approval.reason)}) to:")
+    print_operations(approval.operations, full=full)
+    _print_rules(approval.operations, rules)
+    if preview is not None:
+        print_preview(preview, full=full, brief=True)
+
+
+def _is_printed(approval: Approval, preview: ApprovalPreview | None, finding: Finding) -> bool:
+    """Returns whether a finding of approving only repeats what was printed before."""
+    conditions = preview.conditions if preview else ()
+    alarms = (" ".join(alarm_sentences(each)) for each in conditions)
+    if finding.code == "RULE_FOLLOWS" or finding in (*alarms, *limit_sentences(conditions)):
+        return True
+    if finding.code in ("RULE_ENDS", "RULE_STARTS") and preview:
+        change = (finding.fields.get("rule"), finding.fields.get("twin"))
+        return change in {(it.rule, it.twin_id) for it in preview.binding_changes}
+    is_sale = all(each.HasField("transfer_twin") for each in approval.operations)
+    return is_sale and is_aside_of_sale(finding)
+
+
 def _seat_row(seat: Seat) -> tuple[object, ...]:
     answer = seat.answer
     if answer is None:
@@ -301,7 +335,7 @@ def _seat_row(seat: Seat) -> tuple[object, ...]:
     metavar="HEX",
     help="Fail with APPROVAL_DIFFERS, and sign nothing, unless the approval has this hash.",
 )
-@click.option("--force", is_flag=True, help="Revoke an identity although a sign-off needs it.")
+@rare_option("--force", is_flag=True, help="Revoke an identity although a sign-off needs it.")
 @click.option(
     "--seen",
     type=click.IntRange(0, 2**63 - 1),
@@ -338,9 +372,10 @@ def approve(
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
     inspection = inspection_of(number, preview.conditions if preview else (), connection, files)
     if not wants_json():
-        print_inspection(inspection, full=full)
-        _print_approval(approval, preview, rules, full=full)
+        print_inspection(inspection, full=full, brief=True)
+        _print_question(approval, preview, rules, full=full)
         click.echo()
+        leave_to_explain(partial(_is_printed, approval, preview))
     signed, own = approval_hash or approval.hash, connection.target.identity
     if own and signed == approval.hash:
         terms["seen"] = _seen_height(approval, inspection, seen, own.member)

@@ -9,7 +9,7 @@ import click
 
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.output import print_sentence, print_table, time_text
+from twinledger.cli.shell.output import explains, print_sentence, print_table, time_text
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Twin, TwinCondition
 from twinledger.client.internal.connection import warn
@@ -39,7 +39,7 @@ class Inspection:
     def alarm_lines(self) -> list[str]:
         """A sentence for each open alarm. A mirror's has the figures, so it replaces a node's."""
         known = {(each.twin_id, each.name) for each in self.mirror_alarms}
-        lines = [f"There is an open alarm for {each.summary}" for each in self.mirror_alarms]
+        lines = [f"Open alarm for {each.summary}" for each in self.mirror_alarms]
         for each in self.conditions:
             others = tuple(it for it in each.alarms if (each.twin_id, it.name) not in known)
             lines += alarm_sentences(replace(each, alarms=others))
@@ -80,8 +80,8 @@ def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["R
     return [alarm for each in offered for alarm, _ in each.alarms]
 
 
-def print_inspection(inspection: Inspection, *, full: bool) -> None:
-    """Prints the open alarms, what was not checked, and then the values."""
+def print_inspection(inspection: Inspection, *, full: bool, brief: bool = False) -> None:
+    """Prints the open alarms, what was not checked, and the values; `brief` ones in one line."""
     conditions = inspection.conditions
     if not conditions:
         return
@@ -93,18 +93,23 @@ def print_inspection(inspection: Inspection, *, full: bool) -> None:
         print_sentence(line)
     for twin in (each.twin for each in conditions):
         if twin is not None and (twin.series or twin.properties):
-            click.echo(f"\nThe values of {printable(twin_name(twin.id))}:")
-            _print_values(twin, full=full)
+            _print_values(twin, full=full, brief=brief and not explains())
     click.echo()
 
 
-def _print_values(twin: Twin, *, full: bool) -> None:
+def _print_values(twin: Twin, *, full: bool, brief: bool) -> None:
     rows = [(it.name, it.value, it.latest_us) for it in twin.series]
     rows += [
         (f"{it.section}/{it.path}".removeprefix("reported/"), it.value, it.origin.effective_time_us)
         for it in twin.properties
     ]
     cells = [(name, value_text(value, full=full), time_text(at)) for name, value, at in rows]
-    print_table(("NAME", "VALUE", "TIME"), cells)
+    if brief:
+        dated = [f"{name}={text} ({at})" for name, text, at in cells[: len(twin.series)]]
+        values = ", ".join([*dated, *(f"{name}={text}" for name, text, _ in cells[len(dated) :])])
+        print_sentence(printable(f"{twin.id}: {values}"))
+    else:
+        click.echo(f"\nThe values of {printable(twin_name(twin.id))}:")
+        print_table(("NAME", "VALUE", "TIME"), cells)
     if twin.partial:
         click.echo("Other values are large, private or hidden from you.")

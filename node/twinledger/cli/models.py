@@ -64,7 +64,9 @@ from twinledger.v1.model_pb2 import Model
 _READ_SECONDS = 30.0
 
 
-@click.group(cls=ExampledGroup, example="twinledger model check pump.json")
+@click.group(
+    cls=ExampledGroup, everyday="add list show check", example="twinledger model check pump.json"
+)
 def model() -> None:
     """Works with models, which say what properties and other parts a kind of twin has.
 

@@ -8,10 +8,11 @@ from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 _HERE = "twinledger.cli"
 
 _TRYING = "To try it out"
-_USING = "For developers and users"
+_USING = "Everyday commands"
 _CHECKING = "For auditors and lawyers"
 _ADMINISTERING = "For a company's admins"
 _OPERATING = "For operators"
+_RARE = "Less often needed"
 
 COMMANDS = {
     "devnet": LazyCommand(
@@ -41,17 +42,14 @@ COMMANDS = {
         f"{_HERE}.models", "model", "client", "Define the types of twins.", _USING
     ),
     "rule": LazyCommand(
-        f"{_HERE}.rules.group", "rule", "client", "Agree on rules that act by themselves.", _USING
+        f"{_HERE}.rules.group",
+        "rule",
+        "client",
+        "Agree on rules that act by themselves.",
+        _USING,
     ),
     "alarm": LazyCommand(
         f"{_HERE}.alarms", "alarm", "client", "List raised events, and close them.", _USING
-    ),
-    "prediction": LazyCommand(
-        f"{_HERE}.mirror.predictions",
-        "prediction",
-        "mirror",
-        "Compare forecasts and anomaly scores with what happened.",
-        _USING,
     ),
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
@@ -59,39 +57,11 @@ COMMANDS = {
     "approval": LazyCommand(
         f"{_HERE}.approvals", "approval", "client", "Answer changes that wait for approval.", _USING
     ),
-    "content": LazyCommand(
-        f"{_HERE}.content.status",
-        "content",
-        "client",
-        "See who holds private values and files, and who erased them.",
-        _USING,
-    ),
-    "tx": LazyCommand(
-        f"{_HERE}.transactions.tx",
-        "tx",
-        "client",
-        "Send changes (transactions) from a file; look up their outcome.",
-        _USING,
-    ),
     "publish": LazyCommand(
         f"{_HERE}.publishing.group",
         "publish",
         "mirror",
         "Give your products a page that anybody with their label can open.",
-        _USING,
-    ),
-    "keygen": LazyCommand(
-        f"{_HERE}.consortium.keygen",
-        "keygen",
-        "client",
-        "Make a key with which a person or device signs.",
-        _USING,
-    ),
-    "token": LazyCommand(
-        f"{_HERE}.nodes.token",
-        "token",
-        "client",
-        "Print what a tool such as grpcurl needs to call a node.",
         _USING,
     ),
     "verify": LazyCommand(
@@ -153,12 +123,47 @@ COMMANDS = {
         "Connect a plant's machines to the ledger.",
         _OPERATING,
     ),
+    "prediction": LazyCommand(
+        f"{_HERE}.mirror.predictions",
+        "prediction",
+        "mirror",
+        "Compare forecasts and anomaly scores with what happened.",
+        _RARE,
+    ),
+    "content": LazyCommand(
+        f"{_HERE}.content.status",
+        "content",
+        "client",
+        "See who holds private values and files, and who erased them.",
+        _RARE,
+    ),
+    "tx": LazyCommand(
+        f"{_HERE}.transactions.tx",
+        "tx",
+        "client",
+        "Send changes (transactions) from a file; look up their outcome.",
+        _RARE,
+    ),
+    "keygen": LazyCommand(
+        f"{_HERE}.consortium.keygen",
+        "keygen",
+        "client",
+        "Make a key with which a person or device signs.",
+        _RARE,
+    ),
+    "token": LazyCommand(
+        f"{_HERE}.nodes.token",
+        "token",
+        "client",
+        "Print what a tool such as grpcurl needs to call a node.",
+        _RARE,
+    ),
     "sim": LazyCommand(
         f"{_HERE}.local.sim",
         "sim",
         "client",
         "Test twinledger itself against simulated crashes.",
-        _OPERATING,
+        _RARE,
     ),
 }
 

@@ -161,7 +161,7 @@ class AccessControl:
     async def fleet_rules(
         self, model: str = "", *, owner: str = "", timeout_seconds: Seconds | None = None
     ) -> tuple[FleetRule, ...]:
-        """Returns the fleet rules of `owner`, by default your member.
+        """Returns the fleet rights of `owner`, by default your member.
 
         With `model` it returns those that cover its twins, also the rules for its ancestors.
 

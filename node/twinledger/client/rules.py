@@ -85,7 +85,7 @@ class RuleRegistry:
     """A ledger's rules, as `ledger.rules`. Every identity may read them; only admins change them.
 
     A rule is named `acme/service`, and one of its versions `acme/service@2`. A name without a
-    member means a rule of this client's member. For access rules see `ledger.access`.
+    member means a rule of this client's member. For rights see `ledger.access`.
     """
 
     def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:

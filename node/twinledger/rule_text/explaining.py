@@ -168,7 +168,7 @@ def protection_sentences(definition: RuleDefinition) -> Iterator[str]:
             yield _PROTECTED[word].format(parts=parts[word], needs=needs)
     if second.writes_without_grant:
         yield (
-            f"It sets {parts[RESULTS]} without a grant, and no revocation stops that. Nobody else"
+            f"It sets {parts[RESULTS]} without a grant, and no denial stops that. Nobody else"
             " gains a right."
         )
     if second.parties and second.writes_without_grant:

@@ -88,7 +88,7 @@ const (
 	ErrPathTooDeep Code = "PATH_TOO_DEEP"
 	// ErrPathConflict: A name cannot be both a property and a group of properties, like motor and motor/speed.
 	ErrPathConflict Code = "PATH_CONFLICT"
-	// ErrGuardedPart: A map cannot be written whole where a sign-off or a revocation applies to a part of it.
+	// ErrGuardedPart: A map cannot be written whole where a sign-off or a denial applies to a part of it.
 	ErrGuardedPart Code = "GUARDED_PART"
 	// ErrWrongType: The value has another type than it must have here.
 	ErrWrongType Code = "WRONG_TYPE"
@@ -102,7 +102,7 @@ const (
 	ErrPropertyNotFound Code = "PROPERTY_NOT_FOUND"
 	// ErrTooManyProperties: The twin would have more properties than the consortium allows.
 	ErrTooManyProperties Code = "TOO_MANY_PROPERTIES"
-	// ErrTooMuchReplaced: The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models, approvals or private series.
+	// ErrTooMuchReplaced: The transaction would replace or delete too many large values at once, or read too much of large fleet rights, models, approvals or private series.
 	ErrTooMuchReplaced Code = "TOO_MUCH_REPLACED"
 	// ErrValueIsLate: The twin already has a value that was observed later.
 	ErrValueIsLate Code = "VALUE_IS_LATE"
@@ -120,17 +120,17 @@ const (
 	ErrAccessDenied Code = "ACCESS_DENIED"
 	// ErrSignOffMissing: This change needs the signatures of several parties, and too few have signed.
 	ErrSignOffMissing Code = "SIGN_OFF_MISSING"
-	// ErrBadPolicyPath: The path of the access rule or sign-off is not allowed.
+	// ErrBadPolicyPath: The path of the grant, denial or sign-off is not allowed.
 	ErrBadPolicyPath Code = "BAD_POLICY_PATH"
-	// ErrBadSubject: The access rule does not say in a valid form whom it is for.
+	// ErrBadSubject: The grant or denial does not say in a valid form whom it is for.
 	ErrBadSubject Code = "BAD_SUBJECT"
-	// ErrBadAccessRule: The access rule could never apply.
+	// ErrBadAccessRule: The grant or denial could never apply.
 	ErrBadAccessRule Code = "BAD_ACCESS_RULE"
 	// ErrBadSignOff: The sign-off could never be satisfied.
 	ErrBadSignOff Code = "BAD_SIGN_OFF"
-	// ErrNoSuchPolicyEntry: There is no such access rule or sign-off.
+	// ErrNoSuchPolicyEntry: There is no such grant, denial or sign-off.
 	ErrNoSuchPolicyEntry Code = "NO_SUCH_POLICY_ENTRY"
-	// ErrPolicyTooLarge: The twin's policy would have more access rules, or longer ones, than are allowed.
+	// ErrPolicyTooLarge: The twin's policy would have more rights, or longer ones, than are allowed.
 	ErrPolicyTooLarge Code = "POLICY_TOO_LARGE"
 	// ErrBadMember: The member's name is not allowed.
 	ErrBadMember Code = "BAD_MEMBER"
@@ -838,28 +838,28 @@ var catalogue = []catalogueEntry{
 	{ErrBadPath, "The property's name (path) is not allowed", "Use names like flow or motor/speed. Each part between the slashes has 1 to 64 printable characters, with no space at either end. Any but letters A-Z and a-z, digits, '_', '.' and '-' is escaped, and counts as about four (docs/names.md).", false},
 	{ErrPathTooDeep, "The property's name (path) has too many parts", "Use fewer slashes in it.", false},
 	{ErrPathConflict, "A name cannot be both a property and a group of properties, like motor and motor/speed", "Choose another path, or delete the other property first.", false},
-	{ErrGuardedPart, "A map cannot be written whole where a sign-off or a revocation applies to a part of it", "Set its entries one by one, such as limits/high. If it is stored whole, delete it first.", false},
+	{ErrGuardedPart, "A map cannot be written whole where a sign-off or a denial applies to a part of it", "Set its entries one by one, such as limits/high. If it is stored whole, delete it first.", false},
 	{ErrWrongType, "The value has another type than it must have here", "Increment only numbers, and only by numbers.", false},
 	{ErrNotFinite, "The value is not a finite number", "Send no NaN (not a number) and no infinity; leave the reading out or set it to null.", false},
 	{ErrValueTooDeep, "The value nests too many lists and maps", "Make it flatter, or use several properties.", false},
 	{ErrBadValue, "The ledger cannot store this value", "Use a number, text, true or false, null, bytes, a time with its zone, a list or a map (docs/json.md).", false},
 	{ErrPropertyNotFound, "The twin has no such property", "Read the twin to see its properties.", false},
 	{ErrTooManyProperties, "The twin would have more properties than the consortium allows", "Delete properties, or split the thing into several related twins.", false},
-	{ErrTooMuchReplaced, "The transaction would replace or delete too many large values at once, or read too much of large fleet rules, models, approvals or private series", "Spread its changes over several transactions. For a hand-over, take fewer parts at once.", false},
+	{ErrTooMuchReplaced, "The transaction would replace or delete too many large values at once, or read too much of large fleet rights, models, approvals or private series", "Spread its changes over several transactions. For a hand-over, take fewer parts at once.", false},
 	{ErrValueIsLate, "The twin already has a value that was observed later", "Nothing was changed, so the newer value stays. To replace it anyway, send the update without --unless-late (in a program: unless_late).", false},
 	{ErrIncrementOverflow, "The sum is too large to be stored without loss", "Set the property to a value that leaves room.", false},
 	{ErrBadRelationship, "The relationship's name is not allowed", "Use 1 to 64 printable characters, with no space at either end. Any but letters A-Z and a-z, digits and '_' is escaped, and counts as about four (docs/names.md). The relationship of a model's component is named like motor.drives.", false},
 	{ErrRelationshipExists, "The twins already have this relationship", "Nothing is left to do, unless it is to get other properties: then add --replace.", false},
 	{ErrRelationshipNotFound, "The twins do not have this relationship", "Read the source twin to see its relationships.", false},
 	{ErrTooManyRelationships, "One of the twins has reached its limit of relationships: all that leave it, or those that arrive from this member", "Remove some first, or put a twin between them that stands for a group.", false},
-	{ErrAccessDenied, "This is not allowed", "Sign as a permitted identity. If it is about a twin, `twinledger access explain IDENTITY TWIN --profile PROFILE` names the deciding access rule.", false},
+	{ErrAccessDenied, "This is not allowed", "Sign as a permitted identity. If it is about a twin, `twinledger access explain IDENTITY TWIN --profile PROFILE` names the deciding grant or denial.", false},
 	{ErrSignOffMissing, "This change needs the signatures of several parties, and too few have signed", "Let as many of them as the message says sign the same transaction: with --also-sign KEY on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their approval instead (docs/approvals.md). If one of them was removed from the consortium, a vote can let the others change the sign-off (docs/operations/governance.md).", false},
-	{ErrBadPolicyPath, "The path of the access rule or sign-off is not allowed", "Use an empty path for the whole twin, or reported, desired, relationship, telemetry, command or event and what follows it.", false},
-	{ErrBadSubject, "The access rule does not say in a valid form whom it is for", "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME, custodian or custodian:ROLE.", false},
-	{ErrBadAccessRule, "The access rule could never apply", "Say whether it grants or revokes, and name at least one permission, each once, that can apply at the path.", false},
+	{ErrBadPolicyPath, "The path of the grant, denial or sign-off is not allowed", "Use an empty path for the whole twin, or reported, desired, relationship, telemetry, command or event and what follows it.", false},
+	{ErrBadSubject, "The grant or denial does not say in a valid form whom it is for", "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME, custodian or custodian:ROLE.", false},
+	{ErrBadAccessRule, "The grant or denial could never apply", "Say whether it grants or revokes, and name at least one permission, each once, that can apply at the path.", false},
 	{ErrBadSignOff, "The sign-off could never be satisfied", "Name members or identities as parties, each once, and require no more signatures than there are parties.", false},
-	{ErrNoSuchPolicyEntry, "There is no such access rule or sign-off", "List the policy to see its rules; those that expired are dropped with its next change. To drop a fleet rule, name its model with --model instead of a twin.", false},
-	{ErrPolicyTooLarge, "The twin's policy would have more access rules, or longer ones, than are allowed", "Take rules out, or use one for a member, a role or a shorter path.", false},
+	{ErrNoSuchPolicyEntry, "There is no such grant, denial or sign-off", "List the policy to see its rights; those that expired are dropped with its next change. To drop a fleet right, name its model with --model instead of a twin.", false},
+	{ErrPolicyTooLarge, "The twin's policy would have more rights, or longer ones, than are allowed", "Drop some, or use one grant for a member, a role or a shorter path.", false},
 	{ErrBadMember, "The member's name is not allowed", "Use 1 to 64 characters: letters A-Z and a-z, digits, '.', '_' and '-'.", false},
 	{ErrAlreadyOwner, "The twin belongs to this member already", "Nothing is left to do.", false},
 	{ErrModelInvalid, "The model is not valid", "Correct the part that is named, and register the model again.", false},
@@ -903,7 +903,7 @@ var catalogue = []catalogueEntry{
 	{ErrRuleNotFollowing, "This rule has not followed the twin from an earlier owner or model", "See `twinledger rule list --twin TWIN --profile PROFILE`. If it binds the twin because your member accepted it, disable it for your member.", false},
 	{ErrRulesNotAgreed, "The transfer does not list exactly the rules that follow the twin", "The new owner must agree to them. Put their versions into the transfer's rules. The SDK's access.transfer does that by itself, and so does `twinledger access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE`.", false},
 	{ErrPartyMissing, "This needs the consent of the parties of a rule", "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin or a delegate of each of them sign it too, as they must for a private value or sample. The twin's owner can always retire the twin.", false},
-	{ErrWritesNotGranted, "The rule writes without a grant, and the twin's owner has not agreed to that", "Read the rule first: no revocation stops those writes. Then accept it with --grant-writes, or with grant_writes in the SDK and in REST. A transfer that it follows needs the field grants_writes, which the command line and the SDK set by themselves.", false},
+	{ErrWritesNotGranted, "The rule writes without a grant, and the twin's owner has not agreed to that", "Read the rule first: no denial stops those writes. Then accept it with --grant-writes, or with grant_writes in the SDK and in REST. A transfer that it follows needs the field grants_writes, which the command line and the SDK set by themselves.", false},
 	{ErrBadApproval, "The approval is not well formed", "Name the members or identities who are to approve, and a lifetime of at most 30 days.", false},
 	{ErrNotApprovable, "This cannot be put up for approval", "An approval is one transaction without private values. Ask for it in such parts, or send it directly, with the signatures that it needs.", false},
 	{ErrApprovalTooLarge, "The approval holds too much", "Ask for several smaller approvals.", false},
@@ -1137,7 +1137,7 @@ var catalogue = []catalogueEntry{
 	{ErrReadingUncertain, "The nodes no longer know whether these readings were recorded, and this identity cannot read it from their twins' history", "They are set aside. Look for them on the ledger with an identity that may read the twin, and retry uncertain readings only if they are missing.", false},
 	{ErrReadingsDiscarded, "The outbox has no room for more rejected readings, and discards the oldest", "Remove the causes of the rejections, and retry the readings that are left.", false},
 	{ErrBrokerUnreachable, "There is no connection to the MQTT broker", "If this lasts, check the broker, broker.address and broker.tls, and that no other client has the same client_id. The connector keeps trying.", true},
-	{ErrBrokerRefused, "The MQTT broker refuses the connector", "Check the username, the password and the broker's access rules; for a broker without MQTT 5, set broker.version. The connector tries a subscription again whenever it connects, and a message after a pause.", false},
+	{ErrBrokerRefused, "The MQTT broker refuses the connector", "Check the username, the password and the broker's access list; for a broker without MQTT 5, set broker.version. The connector tries a subscription again whenever it connects, and a message after a pause.", false},
 	{ErrBrokerTLSFailed, "No encrypted connection to the MQTT broker can be made", "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and this machine's clock. The connector keeps trying, and reads the files anew each time.", true},
 	{ErrBrokerForgot, "The MQTT broker has forgotten the connector, so messages since the last connection are lost", "Turn on the broker's persistence, let it keep sessions for longer, and do not change client_id. The connector has subscribed again.", false},
 	{ErrTopicUnmapped, "No mapping fits the topic, so its messages are dropped", "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.", false},
@@ -1149,16 +1149,16 @@ var catalogue = []catalogueEntry{
 	{ErrTimeDoubtful, "A reading was recorded, though its time is late, repeated or in 1970", "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series.", false},
 	{ErrUnitMismatch, "A value cannot be converted to the unit that is needed", "Write the value in a unit of the model's quantity. For a table, add --unit COL=UNIT. In a question, choose twins or a period with one kind of unit. For a reading, correct the device's unit, or the connector's; if the model is wrong, migrate the twin and retry the rejected readings.", false},
 	{ErrBrokerLimited, "The MQTT broker lacks a feature that publishing relies on", "Turn it on at the broker. To do without it, set broker.retain_available = false or broker.max_qos = 0; a device that is away then misses states or commands.", false},
-	{ErrPublishRefused, "The MQTT broker does not take a state or a command", "Check the broker's log, its limit on the size of messages and its access rules, and run the connector with --check. The message is tried again later, and the others go on.", false},
+	{ErrPublishRefused, "The MQTT broker does not take a state or a command", "Check the broker's log, its limit on the size of messages and its access list, and run the connector with --check. The message is tried again later, and the others go on.", false},
 	{ErrFilterReplaced, "A filter replaces one that it overlaps. Some brokers, such as aedes, can drop or double a message that is published in that moment", "If devices were sending, compare their readings of this moment with the ledger.", false},
 	{ErrMessagesDoubled, "While a filter was replaced, equal messages arrived that may be copies of each other", "Those without a time may be recorded twice. Use MQTT 5, which tells copies apart, or have the devices send times.", false},
 	{ErrValueNeverSeen, "Messages arrive, but none has ever had this optional value", "Check the spelling of value_at and each_at. If the device sends the value seldom, this ends with the first one.", false},
-	{ErrFilterSilent, "No message has ever arrived for this subscription", "If devices publish there, check the topic's spelling and the broker's access rules: a broker may accept a subscription and withhold its messages.", false},
+	{ErrFilterSilent, "No message has ever arrived for this subscription", "If devices publish there, check the topic's spelling and the broker's access list: a broker may accept a subscription and withhold its messages.", false},
 	{ErrTimeZoneMissing, "A time names no zone, and is recorded as UTC", "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC.", false},
 	{ErrTimeAmbiguous, "A local time falls into a change of the clocks, and may be recorded an hour off", "Have the device send UTC, or its offset with each time.", false},
 	{ErrNumberAmbiguous, "A payload looks like a code, and is read as a number", "Set the topic's text = true to keep it as it is written, or numeric = true if it is a number.", false},
 	{ErrKafkaUnavailable, "Kafka cannot be used now", "If this lasts, check the brokers, cluster.brokers, cluster.tls, and whether the brokers need a login. A running connector keeps trying.", true},
-	{ErrKafkaRefused, "Kafka and the connector do not accept each other", "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access rules for the topics and the group.", false},
+	{ErrKafkaRefused, "Kafka and the connector do not accept each other", "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access lists for the topics and the group.", false},
 	{ErrMessagesLost, "There is a gap: Kafka deleted messages before they were recorded", "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left.", false},
 	{ErrPositionUnusable, "The connector cannot tell which of Kafka's messages are recorded", "Check ledger.positions and cluster.brokers. If they are right, name the next message to record with the connector's option --move TOPIC:PARTITION=OFFSET.", false},
 	{ErrFileUnreadable, "The file cannot be read", "Check that the file is complete and of the expected kind, or save it again. Nothing was recorded.", false},

@@ -92,14 +92,13 @@ def test_a_buyer_reads_the_rule_that_comes_with_a_twin_and_ends_it_only_with_its
     refused = world.fail("RULES_NOT_AGREED", "tx", "submit", file, "--also-sign", key)
     chosen = {"twin": "sold-1", "new_owner": "maintenance", "reason": "sold"}
     asked = User().follow(Step.ASK_TO_TRANSFER, refused, **chosen)
-    assert "One rule comes with sold-1" in asked
+    assert "utility/cycles@1" in asked
     assert "member:maintenance:admin" in asked
     assert "ends the rule" not in asked
-    assert "Only an admin of maintenance can approve this sale" in asked
 
     number = asked.split()[asked.split().index("Approval") + 1]
     page = world.type("approval", "show", number, by=BUYER)
-    assert "One rule comes with sold-1: utility/cycles@1." in page
+    assert "utility/cycles@1:\n  follows the twin\n  ends only with utility\n" in page
     assert "require reported.n < 9" in page
     assert "would END" not in page
     assert "cannot approve" not in page
@@ -144,7 +143,7 @@ def test_an_owner_reads_the_terms_first_and_needs_the_party_for_another_version(
     rule = 'rule mute for model "Mute" ends only with maintenance when silent(reported.on) for {}h'
     for hours in (1, 2):
         world.partner.rules.add(f"{rule.format(hours)} then raise offline")
-    output = world.type("rule", "accept", "maintenance/mute@1")
+    output = world.type("rule", "accept", "maintenance/mute@1", "--explain")
     assert "Without any grant, it may\n  read reported/on\n  write event/offline" in output
     for words in ("delegate of maintenance", "is true already", "mirror to be running"):
         assert output.index(words) < output.index("has accepted")

@@ -48,7 +48,7 @@ def test_a_fleet_rule_covers_a_later_twin_of_a_subtype_until_it_is_dropped(
     assert "any version or subtype of dtmi:utility:Pack that" in output
     assert "hide nothing from a member that runs a node" in output
     ledger.twins.create("big-1", model=BIG_PACK, set={"price": 9})
-    line = f"fleet rule for dtmi:utility:Pack: {DEVICES} may not read at and below reported/price"
+    line = f"fleet right for dtmi:utility:Pack: {DEVICES} may not read at and below reported/price"
     for trust in ((), ("--unverified",)):
         assert line in site.type("access", "list", "big-1", *trust)
         assert line in site.type("access", "list", "--model", BIG_PACK, *trust)
@@ -102,7 +102,7 @@ def test_a_sign_off_for_administer_says_which_fleet_rules_it_switches_off(
 ):
     ledger.twins.create("guarded", model=PACK)
     site.type(*NO_PRICE)
-    words = f"a fleet rule of utility for guarded: {DEVICES} may not read at and below reported/"
+    words = f"a fleet right of utility for guarded: {DEVICES} may not read at and below reported/"
     output = site.type("access", "sign-off", "guarded", 1, "member:utility", "--for", "administer")
     assert f"The sign-off ends {words}" in output
     ledger.linearize()
@@ -186,8 +186,8 @@ def test_a_transfer_ends_the_sellers_fleet_rules_and_starts_the_buyers(tmp_path:
         user.type("access", "grant", "--model", "Pack", "member:utility", "write", *at, *buyer)
         key = tmp_path / "keys" / "maintenance.admin.key"
         output = user.type("access", "transfer", "pack-7", "maintenance", "--also-sign", key, *at)
-        assert "ends a fleet rule of utility for pack-7: everyone:device may read" in output
-        assert "starts a fleet rule of maintenance for pack-7: member:utility may write" in output
+        assert "ends a fleet right of utility for pack-7: everyone:device may read" in output
+        assert "starts a fleet right of maintenance for pack-7: member:utility may write" in output
         output = user.type("access", "list", "pack-7", *at)
         assert "member:utility may write" in output
         assert "everyone:device" not in output

@@ -128,7 +128,7 @@ def test_an_explanation_names_the_request_and_the_deciding_rule(talk: Run, node:
     text = talk(*arguments).stdout
     assert node.reads[-1].identity == "maker/admin"
     assert node.reads[-1].path == "reported/motor"
-    assert "write  no      no rule grants it" in text
+    assert "write  no      nothing grants it" in text
     (decision,) = json.loads(talk(*arguments, "--json").stdout)["decisions"]
     assert (decision["permission"], decision["allowed"]) == ("write", False)
     assert (decision["ground"], decision["rule"]) == ("closed", None)
@@ -154,18 +154,18 @@ SIGN_OFF = SignOff(PolicyPath("reported"), WRITE, 2, (MAKER, Subject.parse("memb
         (
             AccessDecision(WRITE, True, Ground.RULE, RULE, (SIGN_OFF,)),
             (
-                "rule of the policy: member:maker may read and write at and below reported; but"
+                "right in the policy: member:maker may read and write at and below reported; but"
                 " 2 of member:maker and member:utility must sign to write at and below reported"
             ),
         ),
         (
             # What may not be done takes no signatures.
             AccessDecision(WRITE, False, Ground.RULE, REVOKING, (SIGN_OFF,)),
-            "rule of the policy: everyone may not write the whole twin",
+            "right in the policy: everyone may not write the whole twin",
         ),
         (
             AccessDecision(READ, True, Ground.DEFAULT, RULE, ()),
-            "default rule: member:maker may read and write at and below reported",
+            "default right: member:maker may read and write at and below reported",
         ),
     ],
 )
@@ -189,7 +189,9 @@ def test_the_deciding_rule_is_explained_in_plain_words(decision: AccessDecision,
 def test_ending_a_right_to_read_warns_that_every_node_still_stores_the_values(
     talk: Run, node: FakeNode, arguments: tuple[str, ...], warns: bool
 ) -> None:
-    assert ("Its disk holds every public value" in talk("access", *arguments).stderr) == warns
+    is_warning = warns and arguments[0] != "transfer"  # a seller can do nothing about it
+    assert ("Warning: rights hide nothing" in talk("access", *arguments).stderr) == is_warning
+    assert ("rights hide nothing" in talk("access", *arguments, "--explain").stderr) == warns
     assert ("warnings" in json.loads(talk("access", *arguments, "--json").stdout)) == warns
     line = json.dumps(to_json(sent(node)[0]))
     assert talk("tx", "submit", "-", text=f"{line}\n{line}").stderr.count("Warning: ") == warns

@@ -1,5 +1,6 @@
 """Every command explains itself, with an example, and listing them loads nothing heavy."""
 
+import re
 import subprocess
 import sys
 
@@ -120,6 +121,24 @@ def test_the_commands_are_listed_by_who_needs_them(run: Run) -> None:
     output = run("--help").output
     assert "For auditors and lawyers:\n  verify " in output
     assert all(output.count(f"{each.heading}:") == 1 for each in COMMANDS.values())
+
+
+def test_a_help_begins_with_the_everyday_commands_and_options(run: Run) -> None:
+    def is_in_order(output: str, *texts: str) -> bool:
+        return sorted(texts, key=output.index) == [*texts]
+
+    commands = "Everyday commands:\n  create", "Other commands:", "  unshare", "Options:"
+    assert is_in_order(run("twin", "--help").output, *commands)
+    options = "  --csv", "Example:", "  --ask", "  --sheet", "Rare options:", "  --force"
+    output = run("twin", "record", "--help").output
+    assert is_in_order(output, *options, "Connection:", "  --timeout")
+
+
+@pytest.mark.parametrize("path", LEAVES, ids=" ".join)
+def test_a_help_lists_each_option_of_its_command(path: tuple[str, ...], run: Run) -> None:
+    listed = set(re.findall(r"(?m)^  (?:-\w, )?(--[\w-]+)", run(*path, "--help").output))
+    options = (it for it in LEAVES[path].params if isinstance(it, click.Option) and not it.hidden)
+    assert listed >= {each.opts[0] for each in options} >= {"--explain"}
 
 
 def test_every_option_is_explained() -> None:

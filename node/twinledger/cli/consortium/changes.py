@@ -137,7 +137,7 @@ def release_sign_offs(member: str) -> Change:
 @_change("rules remove_member_percent=66")
 @click.argument("texts", nargs=-1, required=True, metavar="NAME=N...")
 def rules(texts: tuple[str, ...]) -> Change:
-    """Changes voting rules and limits, each as NAME=N."""
+    """Changes settings, such as voting thresholds and limits, each as NAME=N."""
     numbers = sorted(named_numbers(texts, (*RULE_RANGES, *RANGES)).items())
     return ChangeRules(
         tuple(each for each in numbers if each[0] in RULE_RANGES),

@@ -56,7 +56,7 @@ twinledger genesis show genesis.json
 def genesis() -> None:
     """Founds a new ledger: creates, signs and reads its genesis file.
 
-    The genesis file names the founding members, their nodes and the rules. Its fingerprint is the
+    The genesis file names the founding members, their nodes and settings. Its fingerprint is the
     chain id, which identifies the ledger from then on.
 
     One founder creates a draft from every founder's join file (from `consortium join init`), and
@@ -84,7 +84,7 @@ def genesis() -> None:
     "rules",
     multiple=True,
     metavar="NAME=N",
-    help="Set a rule, such as admit_member_percent. Repeat it for several.",
+    help="Choose a setting, such as admit_member_percent. Repeatable.",
 )
 @click.option(
     "--protocol",
@@ -207,7 +207,7 @@ def merge(file: Path, copies: tuple[Path, ...]) -> None:
 def show(file: Path) -> None:
     """Shows everything in a genesis file.
 
-    That is its chain id, members, nodes, limits, rules and signatures.
+    That is its chain id, members, nodes, limits, settings and signatures.
     """
     parsed = load_genesis(file)
     if wants_json():

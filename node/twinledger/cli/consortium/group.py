@@ -31,12 +31,16 @@ twinledger consortium profile --out admin.toml --profile fresh.toml --key plant/
 """
 
 
-@click.group(cls=ExampledGroup, example="twinledger consortium show --devnet D")
+@click.group(
+    cls=ExampledGroup,
+    everyday="show proposals vote plan propose profile",
+    example="twinledger consortium show --devnet D",
+)
 def consortium() -> None:
     """Shows and changes the consortium: the companies that share the ledger.
 
     Each company is a member, with one node and one vote. To admit or remove a member or change a
-    rule, look at the effect (`plan`), put it to the vote (`propose`), and let the members `vote`.
+    setting, look at the effect (`plan`), put it to the vote (`propose`), and let all `vote`.
     """
 
 

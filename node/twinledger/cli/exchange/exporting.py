@@ -49,7 +49,7 @@ def export(path: Path, connection: Connection, **choices: Any) -> None:
 
     Everything is read at one certified height, while others may keep writing. An archive (.zip) can
     be imported into another ledger, and .ndjson into Azure Digital Twins. The command lists what it
-    leaves out, such as access rules and private values.
+    leaves out, such as rights and private values.
     """
     choices["format"] = choices["format"] or ""
     with progress_bar() as progress:

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.options import DIRECTORY, rare_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
@@ -71,6 +71,7 @@ _COLUMNS: Final = {
 
 @click.group(
     cls=ExampledGroup,
+    everyday="up status down",
     example="""
 twinledger devnet up --nodes 4 --dir D --detach
 twinledger devnet kill leader --dir D
@@ -114,7 +115,7 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
 )
 @_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
-@click.option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
+@rare_option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
 @click.option(
     "--mirror/--no-mirror",
     default=True,

@@ -48,7 +48,7 @@ def sim(seed: int, nodes: int, events: int, minutes: float | None) -> None:
     """Tests how nodes reach agreement, in a simulation full of faults.
 
     Simulated nodes crash, lose messages and suffer disk faults. A seed, any number, determines the
-    whole run. Prints a line for each seed; exits 1 at the first that breaks a safety rule, with the
+    whole run. Prints a line for each seed; exits 1 at the first that breaks a guarantee, with the
     details needed to replay it.
 
     It simulates no twin. To see what a change would do, add --dry-run to its command (in Python,

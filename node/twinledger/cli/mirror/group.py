@@ -49,6 +49,7 @@ COMMANDS: Final = {
 
 @click.group(
     cls=LazyGroup,
+    everyday="run status login token webhook",
     lazy_commands=COMMANDS,
     example="""
 twinledger mirror run --profile auditor.toml --dir mirror

@@ -15,7 +15,7 @@ import click
 from click.core import ParameterSource
 
 from twinledger.cli.shell.connection import Connection, verified_connection_options
-from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.options import DIRECTORY, FILE, connection_option
 from twinledger.cli.shell.output import print_warnings
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.errors import Code, LedgerError
@@ -53,7 +53,7 @@ class Files:
     database: str
 
 
-folder_option = click.option(
+folder_option = connection_option(
     "--dir",
     "folder",
     type=DIRECTORY,
@@ -98,7 +98,7 @@ def files_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds `--dir` and `--database` to a command that gets `connection`; it also gets `files`."""
 
     @folder_option
-    @click.option(
+    @connection_option(
         "--database",
         metavar="URL",
         envvar=DATABASE_VARIABLE,

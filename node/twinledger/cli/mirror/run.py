@@ -17,7 +17,7 @@ from twinledger.cli.mirror.options import (
 )
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.cli.shell.options import DIRECTORY, FILE, rare_option
 from twinledger.files import platform
 from twinledger.files.extras import production_refused
 from twinledger.files.user_files import errors_naming
@@ -39,7 +39,7 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     metavar="HOST:PORT",
     help="Serve here; port 0 takes a free one. Beyond this machine it needs TLS and logins.",
 )
-@click.option(
+@rare_option(
     "--probes", metavar="HOST:PORT", help="Serve /livez and /readyz here, without TLS or a login."
 )
 @click.option("--tls-certificate", type=FILE, help="The certificate for HTTPS, with its chain.")
@@ -54,7 +54,7 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
 )
 @click.option("--sso", type=FILE, help="Offer single sign-on as this TOML file says.")
 @logins_option
-@click.option(
+@rare_option(
     "--allow-origin",
     multiple=True,
     metavar="ORIGIN",
@@ -71,7 +71,7 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     type=DIRECTORY,
     help=f"The folder of their key files. [default: {DEFAULT_FOLDER} in the mirror's folder]",
 )
-@click.option(
+@rare_option(
     "--allow-admin-key",
     multiple=True,
     metavar="MEMBER/NAME",
@@ -82,17 +82,17 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     type=FILE,
     help="Post events as this file says. [default: webhooks.toml in the mirror's folder, if any]",
 )
-@click.option(
+@rare_option(
     "--access-log",
     type=FILE,
     help=f"Log who reads and signs. [default with --sign: {ACCESS_FILE} in the mirror's folder]",
 )
-@click.option(
+@rare_option(
     "--no-triggers",
     is_flag=True,
     help="Send nothing: leave the rules that are due to other mirrors.",
 )
-@click.option(
+@rare_option(
     "--copy-when-behind",
     is_flag=True,
     help="Copy the state instead of executing missed blocks, and answer no query meanwhile.",
@@ -102,7 +102,7 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     metavar="LOCATION",
     help="Keep the samples as Iceberg tables too, in a folder or at s3://BUCKET/PREFIX.",
 )
-@click.option(
+@rare_option(
     "--lake-every",
     type=click.IntRange(1, 86_400),
     default=60,
@@ -110,7 +110,7 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     metavar="SECONDS",
     help="How often new samples go there.",
 )
-@click.option(
+@rare_option(
     "--sql-keep",
     metavar="DAYS",
     help="Let public samples older than this, such as 90d, leave the database for the lake.",

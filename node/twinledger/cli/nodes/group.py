@@ -44,6 +44,7 @@ COMMANDS: Final = {
 
 @click.group(
     cls=LazyGroup,
+    everyday="setup run status backup",
     lazy_commands=COMMANDS,
     example="""
 twinledger node setup node node/genesis.json

@@ -20,7 +20,9 @@ from twinledger.cli.shell.consent import rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
+    explains,
     print_json,
+    print_notes,
     print_sentence,
     print_warnings,
     wants_json,
@@ -36,7 +38,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.internal.connection import warn
-from twinledger.client.internal.governing import commitments, rule_addition
+from twinledger.client.internal.governing import commitments, mechanics, obligations, rule_addition
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -97,22 +99,28 @@ def add(
         print_json(facts | {"offered_to": outcome.offered_to, "receipt": outcome.receipt} | content)
         return
     print_rule_warnings(lesser, file)
+    _print_added(outcome, advice, connection, dry_run)
+    print_warnings(warnings)
+
+
+def _print_added(outcome: AddedRule, advice: str, connection: Connection, dry_run: bool) -> None:
+    checked = outcome.checked
     if not outcome.added:
         click.echo(f"{outcome.id} is on the ledger already, with the same content.")
     else:
         click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
-    click.echo("".join(f"{each}\n" for each in checked.notes), nl=False)
+    print_notes(*checked.notes)
     if outcome.accepted:
-        _print_binding(outcome.id, outcome.checked.definition, connection, dry_run)
-        terms = commitments(outcome.checked.definition, _member(connection))
-        click.echo("".join(f"{each}\n" for each in terms), nl=False)
-    if outcome.offered_to is not None:
+        _print_binding(outcome.id, checked.definition, connection, dry_run)
+        for each in obligations(checked.definition, _member(connection)):
+            click.echo(each)
+        print_notes(*mechanics(checked.definition))
+    if outcome.offered_to or (outcome.offered_to == () and (not outcome.accepted or explains())):
         click.echo(_offer_text(outcome.offered_to, _member(connection)))
     if advice and not dry_run:
         click.echo(advice)
     if dry_run:
         click.echo(_UNCHANGED)
-    print_warnings(warnings)
 
 
 def _offer_text(offered_to: tuple[str, ...], member: str) -> str:
@@ -148,7 +156,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 @click.option(
     "--grant-writes",
     is_flag=True,
-    help="Agree that a rule which `writes without a grant` does so. No revocation stops it.",
+    help="Agree that a rule which `writes without a grant` does so. No denial stops it.",
 )
 @dry_run_option
 @rules_consent_option

@@ -13,6 +13,7 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import (
+    explains,
     print_fields,
     print_json,
     print_sentence,
@@ -25,19 +26,22 @@ from twinledger.client.internal.governing import (
     REFUSED_TWINS,
     Need,
     coming_with,
-    commitments,
     implied_rights,
+    mechanics,
     needs_of,
+    obligations,
 )
 from twinledger.client.internal.reading import RuleVersion
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import printable
+from twinledger.rule_text.explaining import protection_sentences
 from twinledger.twins.rules.printing import offer_text, print_protected
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _COLUMNS: Final = ("RULE", "KIND", "EDITION", "FOR", "TERMS")
+_HEADER_WORDS: Final = ("rule ", "for ", "edition ")
 
 
 def twin_option(text: str, *, required: bool = False) -> Callable[[Command], Command]:
@@ -181,17 +185,30 @@ def print_coming(twin_id: str, rules: Sequence[RuleVersion]) -> None:
     """Prints the rules that follow a twin to its new owner."""
     print_sentence(f"{coming_with(twin_id, len(rules))}, and the new owner agrees by signing.")
     for rule in rules:
-        click.echo(f"\n{rule.id}:")
+        print_following(rule)
+
+
+def print_following(rule: RuleVersion) -> None:
+    """Prints the terms and the behaviour of a rule that follows a twin, whatever its scope."""
+    click.echo(f"{rule.id}:")
+    if explains():
         print_text_and_needs(rule)
+        return
+    lines = [it for it in rule.text.splitlines() if not it.startswith(_HEADER_WORDS)]
+    for line in (*lines, *protection_sentences(rule.definition)):
+        click.echo(f"  {printable(line)}")
 
 
 def print_text_and_needs(rule: RuleVersion) -> None:
     """Prints a version's text, all that it may do to the twins that it binds, and its terms."""
     click.echo(rule.text.rstrip())
+    terms = [*obligations(rule.definition, rule.member)]
+    if (details := [*mechanics(rule.definition)]) and explains():
+        terms += details
     for heading, lines in (
         ("Without any grant, it may", [*_rights(implied_rights(rule.definition))]),
         (f"With the rights of an operator of {rule.member}, it may", [*_powers(rule)]),
-        ("An owner should know:", [*commitments(rule.definition, rule.member)]),
+        ("An owner should know:", terms),
     ):
         if lines:
             click.echo("\n".join(["", heading, *(f"  {printable(line)}" for line in lines)]))

@@ -20,7 +20,14 @@ from twinledger.cli.shell.advice import (
     remember_identity,
 )
 from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask, submit
-from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
+from twinledger.cli.shell.options import (
+    DIRECTORY,
+    FILE,
+    SECONDS,
+    Command,
+    asking_option,
+    connection_option,
+)
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.sending import Sending
 from twinledger.client import (
@@ -272,19 +279,19 @@ async def _without_leader(ledger: Ledger) -> str:
 def ledger_options(command: Command) -> Callable[..., Any]:
     """Adds `--devnet`, `--as` and `--profile`; the command gets the arguments of `find_target`."""
 
-    @click.option(
+    @connection_option(
         "--devnet",
         type=DIRECTORY,
         help="Use the trial ledger in this folder (see `devnet up`). [environment:"
         " TWINLEDGER_DEVNET]",
     )
-    @click.option(
+    @connection_option(
         "--as",
         "identity",
         metavar="MEMBER/NAME",
         help="On a trial ledger: sign as this identity, not as the first member's admin.",
     )
-    @click.option(
+    @connection_option(
         "--profile",
         type=FILE,
         help="Use the ledger, nodes and key that this file names. [environment:"
@@ -317,13 +324,13 @@ def verified_connection_options(command: Command) -> Callable[..., Any]:
     """Adds the options of a target, `--node` and `--timeout`; the command gets `connection`."""
 
     @target_options
-    @click.option(
+    @connection_option(
         "--node",
         "first_node",
         metavar="NODE",
         help="Try this node first, by id or client address, instead of the nearest.",
     )
-    @click.option(
+    @connection_option(
         "--timeout",
         "timeout_seconds",
         type=SECONDS,
@@ -346,7 +353,7 @@ def connection_options(command: Command) -> Callable[..., Any]:
     """Adds the options of a connection with `--unverified`; the command gets `connection`."""
 
     @verified_connection_options
-    @click.option(
+    @connection_option(
         "--unverified",
         is_flag=True,
         help="Take the node's word for its answers, without checking their proofs.",
@@ -418,7 +425,7 @@ def _of_devnet(folder: Path, identity: str | None, ask: AskPassphrase) -> Target
 def also_sign_option(command: Command) -> Callable[..., Any]:
     """Adds `--also-sign`; the command gets the identities of those keys as `co_signers`."""
 
-    @click.option(
+    @asking_option(
         "--also-sign",
         "also",
         type=FILE,
@@ -475,9 +482,9 @@ def find_caller(
 def caller_options(command: Command) -> Command:
     """Adds the options of `find_caller`, for a command that asks the one node of its `--node`."""
     for option in (
-        click.option("--key", type=FILE, help="Call as the identity of this key file."),
-        click.option("--profile", type=FILE, help="The profile that names the node of --node."),
-        click.option("--devnet", type=DIRECTORY, help="The folder of that node's devnet."),
+        connection_option("--key", type=FILE, help="Call as the identity of this key file."),
+        connection_option("--profile", type=FILE, help="The profile that names that node."),
+        connection_option("--devnet", type=DIRECTORY, help="The devnet of the node of --node."),
     ):
         command = option(command)
     return command

@@ -4,22 +4,20 @@ import functools
 from collections.abc import Callable
 from typing import Any, Final
 
-import click
-
-from twinledger.cli.shell.options import Command
+from twinledger.cli.shell.options import Command, rare_option
 from twinledger.client.internal.writing import consenting
 
-public_option: Final = click.option(
+public_option: Final = rare_option(
     "--public",
     is_flag=True,
     help="Show the values to every member for ever, also under a name that is or was private.",
 )
-allow_commands_option: Final = click.option(
+allow_commands_option: Final = rare_option(
     "--allow-commands",
     is_flag=True,
     help="Go on even if old samples make a rule send a command or set a desired value, today.",
 )
-ignore_rules_option: Final = click.option(
+ignore_rules_option: Final = rare_option(
     "--ignore-rules",
     is_flag=True,
     help="Go on although a rule reads a series that is or becomes private, and will not see it.",

@@ -1,19 +1,21 @@
-"""What every command has: `--json`, `--explain`, and a help that ends with an example, printed verbatim."""
+"""What every command has: `--json`, `--explain`, and a help with everyday things first."""
 
 from collections.abc import Callable
 from difflib import get_close_matches
+from itertools import groupby
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.advice import remember_options
+from twinledger.cli.shell.options import EVERYDAY, HEADINGS, HeadedOption
 from twinledger.cli.shell.output import explanations, use_json
 
 _SIMILARITY_MIN: Final = 0.75
 """Enough for a slip of the finger, but too much to answer `delete` with `relate`."""
 
 
-class SharedOption(click.Option):
+class SharedOption(HeadedOption):
     """An option that many commands get, and that yields to a command's own of the same name."""
 
 
@@ -44,10 +46,18 @@ class ExampledCommand(click.Command):
         with explanations(wanted=ctx.params.pop("explain", False)):
             return super().invoke(ctx)
 
-    def format_epilog(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Ends the help with the example."""
-        if not self.example:
-            return
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Lists the everyday options, the example, and then the other options."""
+        options = [it for it in self.get_params(ctx) if isinstance(it, click.Option)]
+        for heading in HEADINGS:
+            listed = (it for it in options if getattr(it, "heading", EVERYDAY) == heading)
+            if rows := [row for each in listed if (row := each.get_help_record(ctx))]:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
+            if heading == EVERYDAY and self.example:
+                self._format_example(formatter)
+
+    def _format_example(self, formatter: click.HelpFormatter) -> None:
         with formatter.section("Example"):
             for line in self.example.strip("\n").splitlines():
                 formatter.write(f"  {line}".rstrip() + "\n")
@@ -63,17 +73,37 @@ class ExampledGroup(ExampledCommand, click.Group):
 
     command_class = ExampledCommand
 
+    def __init__(self, *args: Any, everyday: str = "", **kwargs: Any) -> None:
+        """`everyday` has the names of the commands that the help lists first, in their order."""
+        super().__init__(*args, **kwargs)
+        self.everyday = everyday.split()
+
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Returns the names of the commands that are not hidden."""
         return sorted(name for name, command in self.commands.items() if not command.hidden)
 
+    def summary(self, name: str) -> str:
+        """Returns a command's whole first line, which click would cut off."""
+        return (self.commands[name].help or "").partition("\n")[0]
+
+    def heading(self, name: str) -> str:
+        """Returns the heading under which the help lists a command."""
+        if not self.everyday:
+            return "Commands"
+        return "Everyday commands" if name in self.everyday else "Other commands"
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Lists the commands before the options."""
+        self.format_commands(ctx, formatter)
+        super().format_options(ctx, formatter)
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Lists each command with its whole first line, which click would cut off."""
-        commands = [(name, self.commands[name]) for name in self.list_commands(ctx)]
-        with formatter.section("Commands"):
-            formatter.write_dl(
-                [(name, (command.help or "").partition("\n")[0]) for name, command in commands]
-            )
+        """Lists the commands by their headings, the everyday ones first."""
+        names = dict.fromkeys([*self.everyday, *self.list_commands(ctx)])
+        width = max(map(len, names))
+        for heading, group in groupby(names, self.heading):
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), self.summary(name)) for name in group])
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

@@ -3,7 +3,6 @@
 import errno
 from collections.abc import Callable
 from importlib import import_module
-from itertools import groupby
 from typing import Any, Final
 
 import click
@@ -41,7 +40,7 @@ class LazyCommand:
     attribute: str
     extra: str
     help: str
-    heading: str = "Commands"
+    heading: str = ""
     is_long: bool = False
 
     @property
@@ -91,12 +90,13 @@ class LazyGroup(ExampledGroup):
             extend(command)
         return command
 
-    def format_commands(self, _ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Lists the commands without importing any."""
-        width = max(map(len, self._lazy_commands))
-        for heading, rows in groupby(self._lazy_commands.items(), key=lambda row: row[1].heading):
-            with formatter.section(heading):
-                formatter.write_dl([(name.ljust(width), entry.help) for name, entry in rows])
+    def summary(self, name: str) -> str:
+        """Returns a command's line without importing it."""
+        return self._lazy_commands[name].help
+
+    def heading(self, name: str) -> str:
+        """Returns the heading in the table, if that has one."""
+        return self._lazy_commands[name].heading or super().heading(name)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Completes a command's name without importing any: some may lack their libraries."""

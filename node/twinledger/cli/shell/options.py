@@ -2,14 +2,36 @@
 
 import math
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
 from twinledger.files import shells
 
 Command = TypeVar("Command", bound=Callable[..., Any])
+
+EVERYDAY: Final = "Options"
+ASKING: Final = "If others must agree"
+TABLES: Final = "If a table is not read as you mean it"
+RARE: Final = "Rare options"
+CONNECTION: Final = "Connection"
+HEADINGS: Final = (EVERYDAY, ASKING, TABLES, RARE, CONNECTION)
+"""The sections of a command's help, in their order."""
+
+
+class HeadedOption(click.Option):
+    """An option that the help lists under a heading."""
+
+    def __init__(self, *args: Any, heading: str = RARE, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.heading = heading
+
+
+rare_option: Final = partial(click.option, cls=HeadedOption)
+asking_option: Final = partial(rare_option, heading=ASKING)
+connection_option: Final = partial(rare_option, heading=CONNECTION)
 
 
 class _Seconds(click.FloatRange):
@@ -43,7 +65,7 @@ DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
 
 full_option = click.option("--full", is_flag=True, help="Do not shorten long values.")
-expected_version_option = click.option(
+expected_version_option = rare_option(
     "--expected-version",
     type=click.IntRange(min=0),
     metavar="N",
@@ -62,5 +84,5 @@ def listen_options(command: Command) -> Command:
     """Adds `--listen-client` and `--listen-peer`, for commands that write a node's settings."""
     for name in ("--listen-peer", "--listen-client"):
         text = "Listen here instead of at the address that the members know."
-        command = click.option(name, metavar="HOST:PORT", help=text)(command)
+        command = rare_option(name, metavar="HOST:PORT", help=text)(command)
     return command

@@ -11,7 +11,7 @@ import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.client.internal.connection import redirected
-from twinledger.inputs.findings import Finding, reported
+from twinledger.inputs.findings import Finding, Weight, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable
@@ -22,7 +22,12 @@ _JSON: Final = "twinledger.cli.json"
 _EXPLAIN: Final = "twinledger.cli.explain"
 _ABRIDGED: Final = "twinledger.cli.abridged"
 _WARNINGS: Final = "twinledger.cli.warnings"
+_SECONDARY: Final = "twinledger.cli.secondary"
 _WARNINGS_MAX: Final = 1000
+_FACTS: Final = frozenset(
+    {"FLEET_RULE_ENDS", "FLEET_RULE_STARTS", "POLICY_STAYS", "RULE_IS_IDLE", "RULE_STARTS"}
+)
+"""The codes of findings that concern this case, but ask for no action."""
 _OWN_NAMES: Final[dict[str, Callable[[str], str]]] = {
     **dict.fromkeys(("TWIN", "SUCCESSOR", "TARGET", "PART", "BECAUSE"), with_own_names),
     **dict.fromkeys(("PROPERTY", "SERIES", "COMMAND", "FILE", "NAME"), path_name),
@@ -62,7 +67,7 @@ def explains() -> bool:
 
 def print_notes(*notes: str) -> None:
     """Prints general caveats and details with `--explain`."""
-    if notes and explains():
+    if notes and not wants_json() and explains():
         print_sentence("\n".join(notes))
 
 
@@ -170,10 +175,23 @@ def sdk_warnings_printed() -> Iterator[None]:
     print_warnings(warnings.take())
 
 
+def leave_to_explain(is_secondary: Callable[[Finding], bool]) -> None:
+    """Holds back the findings that the command states in its own words, or that concern others."""
+    click.get_current_context().meta.setdefault(_SECONDARY, []).append(is_secondary)
+
+
 def print_warnings(warnings: Iterable[str]) -> None:
-    """Prints warnings on standard error."""
-    for warning in warnings:
-        print_sentence(f"Warning: {warning}", err=True)
+    """Prints findings on standard error; one that asks for no action as a note."""
+    meta = ctx.meta if (ctx := click.get_current_context(silent=True)) else {}
+    for each in warnings:
+        label = "Warning"
+        if isinstance(each, Finding) and _JSON not in meta:
+            is_secondary = any(test(each) for test in meta.get(_SECONDARY, ()))
+            if is_secondary and not explains():
+                continue
+            is_fact = each.code in _FACTS or each.fields.get("cause") == "transfer"
+            label = "Note" if is_secondary or is_fact or each.weight is Weight.NOTE else label
+        print_sentence(f"{label}: {each}", err=True)
 
 
 def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:

@@ -43,9 +43,8 @@ LABEL_STAYS: Final = (
     " (docs/publishing.md)."
 )
 _STILL_STORED: Final = (
-    "access rules hide nothing from a member that runs a node. Its disk holds every public value, "
-    "past and future, and its admins and auditors may read them all. Keep a secret in a private "
-    "property or series instead (docs/privacy.md)."
+    "rights hide nothing from a member that runs a node: its admins and auditors read every public"
+    " value. Keep a secret in a private property or series instead (docs/privacy.md)."
 )
 
 
@@ -200,8 +199,13 @@ def read_warnings(operations: Iterable[Operation]) -> list[str]:
     )
 
 
+def is_aside_of_sale(finding: Finding) -> bool:
+    """Returns whether a sale's finding holds for every sale, or repeats one about its twin."""
+    return finding == _STILL_STORED or finding.code == "RULE_NEEDS_GRANTS"
+
+
 def fleet_notes(operation: Operation) -> list[str]:
-    """Returns the sentence that says which twins a new fleet rule covers, if it is one."""
+    """Returns the sentence that says which twins a new fleet right covers, if it is one."""
     if not (model := operation.put_fleet_rule.model):
         return []
     kinds = f"the free label {model}"
@@ -209,7 +213,7 @@ def fleet_notes(operation: Operation) -> list[str]:
         kinds = f"any version or subtype of {fleets.fleet_name(model)}"
     note = (
         f"This covers every twin with {kinds} that your member owns, now or later, except where a"
-        " sign-off for administer guards the path. Every identity can see this rule."
+        " sign-off for administer guards the path. Every identity can see this right."
     )
     return [note]
 
@@ -223,4 +227,4 @@ def _restricts_reading(operation: Operation) -> bool:
         case "delete_access_rule" | "delete_fleet_rule":  # they do not name the permissions
             return bool(getattr(operation, kind).effect == access_pb2.EFFECT_GRANT)
         case _:
-            return kind == "transfer_twin"  # the default rules leave the former owner
+            return kind == "transfer_twin"  # the default rights leave the former owner

@@ -8,7 +8,7 @@ from typing import Any, Final, cast
 
 import click
 
-from twinledger.cli.shell.options import FILE, Command
+from twinledger.cli.shell.options import EVERYDAY, FILE, TABLES, Command, rare_option
 from twinledger.exchange.option_kinds import REPEATABLE
 from twinledger.exchange.tables.mapping import TableMapping
 
@@ -61,6 +61,7 @@ _HELP: Final = {
     "target_column": ("COL", "In a table of relationships, the column of targets."),
     "relationship": ("NAME", "The name of all relationships in a table."),
 }
+_EVERYDAY: Final = ("twin", "column", "zone", "id", "model")
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
 OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
@@ -113,11 +114,13 @@ def _with_options(
         return command(*arguments, mapping=saved.merged(given), **options)
 
     text = "Read the options for tables from this file. Those given here win."
-    result: Callable[..., Any] = click.option("--mapping", type=FILE, help=text)(with_mapping)
+    result: Callable[..., Any] = with_mapping
+    result = rare_option("--mapping", type=FILE, heading=TABLES, help=text)(result)
     for key in reversed(keys):
         metavar, text = own_help.get(key, _HELP[key])
         settings: dict[str, Any] = {"is_flag": True}
         if metavar:
             settings = {"metavar": metavar, "multiple": key in REPEATABLE, "type": _TYPES.get(key)}
-        result = click.option(f"--{key.replace('_', '-')}", help=text, **settings)(result)
+        settings["heading"] = EVERYDAY if key in _EVERYDAY else TABLES
+        result = rare_option(f"--{key.replace('_', '-')}", help=text, **settings)(result)
     return cast("Command", result)

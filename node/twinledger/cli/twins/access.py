@@ -8,19 +8,23 @@ import click
 
 from twinledger.cli.rules.reading import print_coming
 from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.asking.options import asking_terms, is_buyer
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
+    explains,
+    leave_to_explain,
     print_json,
+    print_notes,
     print_sentence,
     print_table,
     time_text,
     wants_json,
 )
-from twinledger.cli.shell.rendering import LABEL_STAYS, read_warnings
+from twinledger.cli.shell.rendering import LABEL_STAYS, is_aside_of_sale, read_warnings
 from twinledger.cli.twins.public_page import warn_if_page_ends
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
@@ -48,7 +52,7 @@ from twinledger.twins.access_rules import AnyRule
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",
     Ground.READS_ALL: "admins and auditors of every member read everything",
-    Ground.CLOSED: "no rule grants it",
+    Ground.CLOSED: "nothing grants it",
 }
 
 _PERMISSION = click.Choice([name.lower() for name in Permission.__members__])
@@ -71,7 +75,7 @@ _MODEL = click.option(
     "fleet",
     metavar="MODEL",
     help="Instead of a TWIN: all twins of this model that your member owns, now or later, with all "
-    "versions and subtypes (a fleet rule). It needs protocol 2.",
+    "versions and subtypes (a fleet right). It needs protocol 2.",
 )
 
 
@@ -92,6 +96,7 @@ class _ForTwinOrFleet(ExampledCommand):
 
 @click.group(
     cls=ExampledGroup,
+    everyday="list grant drop transfer explain",
     example="""
 twinledger access grant pump-7 member:maintenance read write --path reported/motor --devnet D
 twinledger access explain maintenance/admin pump-7 reported/motor --devnet D
@@ -100,10 +105,10 @@ twinledger access explain maintenance/admin pump-7 reported/motor --devnet D
 def access() -> None:
     """Grants, revokes and explains who may do what to a twin.
 
-    SUBJECT says whom an access rule is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE
+    SUBJECT says whom a right is for: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE
     or identity:MEMBER/NAME. A path says which part of the twin it covers: reported, desired,
     relationship, telemetry, command or event, or something within those, such as
-    reported/motor/speed. For the rules that act by themselves, see `rule`.
+    reported/motor/speed.
     """
 
 
@@ -120,12 +125,12 @@ twinledger access list --model Pump --devnet D
     "--model",
     "fleet",
     metavar="MODEL",
-    help="Instead of a TWIN: the fleet rules that cover this model, or with '' all of them.",
+    help="Instead of a TWIN: the fleet rights that cover this model, or with '' all of them.",
 )
 @click.option("--owner", default="", metavar="MEMBER", help="With --model: whose. Default: yours.")
 @connection_options
 def list_rules(twin_id: str, fleet: str | None, owner: str, connection: Connection) -> None:
-    """Shows a twin's access rules, fleet rules and sign-offs, as far as you may see them."""
+    """Shows a twin's rights, fleet rights and sign-offs, as far as you may see them."""
     if fleet is not None:
         _list_fleet(fleet, owner, connection)
         return
@@ -143,7 +148,7 @@ def list_rules(twin_id: str, fleet: str | None, owner: str, connection: Connecti
     if policy.partial:
         click.echo("  and more, which you may not see")
     elif not (policy.rules or policy.sign_offs or policy.fleet_rules):
-        click.echo("  nothing beside the default rules")
+        click.echo("  nothing beside the default rights")
 
 
 def _list_fleet(model: str, owner: str, connection: Connection) -> None:
@@ -155,7 +160,7 @@ def _list_fleet(model: str, owner: str, connection: Connection) -> None:
         click.echo(_fleet_rule_text(rule))
     if not rules:
         scope = f" for {model}. To list all, pass --model ''" if model else ""
-        print_sentence(f"{owner or 'Your member'} has no fleet rules{scope}.")
+        print_sentence(f"{owner or 'Your member'} has no fleet rights{scope}.")
 
 
 @access.command(
@@ -169,7 +174,7 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 @click.argument("path", default="", callback=escaping(escape_key))
 @connection_options
 def explain(about: str, twin_id: str, path: str, connection: Connection) -> None:
-    """Shows what an identity may do at a path of a twin, and which rule decides it.
+    """Shows what an identity may do at a path of a twin, and which grant or denial decides it.
 
     Without a PATH it covers the whole twin. You may ask about another identity only if you
     administer the twin or may read everything.
@@ -252,9 +257,9 @@ def _check_fleet(subject: str, expected_version: int | None) -> None:
 @_MODEL
 @_changes_policy
 def revoke(**arguments: Any) -> Operation:
-    """Revokes permissions that a rule at this path or above it grants.
+    """Revokes permissions that are granted at this path or above it.
 
-    This adds a rule, which stays in force until it expires or is dropped. To undo a grant and
+    This adds a denial, which stays in force until it expires or is dropped. To undo a grant and
     change nothing else, drop the grant instead.
 
     Revoking read hides nothing from a member that runs a node: its disk holds every public value.
@@ -274,14 +279,14 @@ def revoke(**arguments: Any) -> Operation:
     type=click.Choice(to_json(list(Effect))),
     default="grant",
     show_default=True,
-    help="Whether to drop the rule that grants or the rule that revokes.",
+    help="Whether to drop the grant, or the denial that `revoke` has added.",
 )
 @_MODEL
 @_changes_policy
 def drop(
     twin_id: str, fleet: str | None, effect: str, expected_version: int | None, **terms: Any
 ) -> Operation:
-    """Removes an access rule: a grant, or with --effect revoke a revocation."""
+    """Removes a grant, or with --effect revoke a denial."""
     terms["effect"] = Effect[effect.upper()]
     if fleet is None:
         return operations.delete_rule(twin_id, expected_version=expected_version, **terms)
@@ -363,13 +368,13 @@ def transfer(
 ) -> None:
     """Transfers a twin to another member. An admin or operator of that member must sign too.
 
-    Its access rules and sign-offs stay as they are. It is bound by the rules that the new owner has
-    accepted; a warning names each that ends or starts. Rules that follow the twin are printed
-    first, and need an admin or a delegate of the new owner. Begin with --dry-run.
+    Its rights and sign-offs stay as they are. It is bound by the rules that the new owner has
+    accepted; a note names each that ends or starts. The new owner is shown the rules that follow
+    the twin, and its admin or delegate must agree to them. Begin with --dry-run.
     """
     build = partial(operations.transfer_twin, twin_id, new_owner, expected_version=expected_version)
     build = partial(build, keep_custody=keep_custody)
-    warnings = read_warnings([build()])
+    leave_to_explain(is_aside_of_sale)
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         await warn_if_page_ends(ledger, connection.target, twin_id, owner=new_owner)
@@ -377,13 +382,14 @@ def transfer(
         versions = [each.id for each in coming]
         if versions and wants_json():
             warn([sale_warning(twin_id, new_owner, versions)])
-        elif versions:
+        elif versions and (not asking_terms() or is_buyer(ledger, new_owner) or explains()):
             print_coming(twin_id, [await ledger.rules.get(each) for each in versions])
             click.echo()
         sale = build(rules=versions, grant_writes=any(it.writes_without_grant for it in coming))
         return await submit_or_simulate(ledger, [sale], dry_run=dry_run)
 
-    print_result(connection.run(send), warnings, notes=[LABEL_STAYS])
+    print_result(connection.run(send), read_warnings([build()]))
+    print_notes(LABEL_STAYS)
 
 
 def _permissions(names: Sequence[str]) -> list[Permission]:
@@ -397,7 +403,7 @@ def reason(decision: AccessDecision) -> str:
     elif isinstance(decision.rule, FleetRule):
         sentence = _fleet_rule_text(decision.rule)
     else:
-        kind = "default rule" if decision.ground is Ground.DEFAULT else "rule of the policy"
+        kind = "default right" if decision.ground is Ground.DEFAULT else "right in the policy"
         sentence = f"{kind}: {_rule_text(decision.rule)}"
     if decision.allowed:
         sentence += "".join(f"; but {_sign_off_text(each)}" for each in decision.sign_offs)
@@ -410,7 +416,7 @@ def _rule_text(rule: AnyRule) -> str:
 
 
 def _fleet_rule_text(rule: FleetRule) -> str:
-    return f"fleet rule for {rule.model}: {_rule_text(rule)}"
+    return f"fleet right for {rule.model}: {_rule_text(rule)}"
 
 
 def _sign_off_text(demand: SignOff) -> str:

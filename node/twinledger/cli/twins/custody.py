@@ -17,9 +17,10 @@ from twinledger.cli.shell.connection import (
 )
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import full_option
+from twinledger.cli.shell.options import full_option, rare_option
 from twinledger.cli.shell.output import (
     print_json,
+    print_notes,
     print_sentence,
     print_table,
     time_text,
@@ -74,7 +75,7 @@ twinledger twin hand-over box-5 swift --at 2026-03-02T10:00Z --note "dock 3" --d
     default=None,
     help="Whether the twins that it contains go with it. Needed if there are any.",
 )
-@click.option(
+@rare_option(
     "--relationship",
     default=CONTAINS,
     show_default=True,
@@ -82,7 +83,7 @@ twinledger twin hand-over box-5 swift --at 2026-03-02T10:00Z --note "dock 3" --d
     metavar="NAME",
     help="The relationship from a twin to those that it contains.",
 )
-@click.option(
+@rare_option(
     "--expires",
     "expires_seconds",
     default="7d",
@@ -124,8 +125,9 @@ def _print_offer(result: HandOver) -> None:
         return
     print_sentence(
         f"Approval {number} offers {thing} to {result.receiver}. It stays with {result.giver} until"
-        f" that is accepted, which is possible until {time_text(result.approval.expires_at_us)}."
+        " that is accepted."
     )
+    print_notes(f"It can be accepted until {time_text(result.approval.expires_at_us)}.")
     click.echo(f"To see the answer: {next_command(Step.SHOW_APPROVAL, number=number)}")
 
 

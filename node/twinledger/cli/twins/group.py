@@ -155,6 +155,7 @@ COMMANDS = {
 
 @click.group(
     cls=LazyGroup,
+    everyday="create get set list record samples totals history relate hand-over prove evidence",
     lazy_commands=COMMANDS,
     example="""
 twinledger twin create pump-7 flow=12.5 state=on

@@ -18,6 +18,7 @@ from twinledger.cli.shell.connection import Connection, connection_options, writ
 from twinledger.cli.shell.consent import consent_options, rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.options import rare_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
@@ -126,7 +127,7 @@ twinledger twin record patient-3 pulse --csv day.csv --for member:insurer
     " for standard input.",
 )
 @click.option("--text", is_flag=True, help="Record each value as a text, such as the code 0071.")
-@click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
+@rare_option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
 @click.option(
     "--on-conflict",
     type=click.Choice(["stop", "skip", "write"]),
@@ -136,7 +137,7 @@ twinledger twin record patient-3 pulse --csv day.csv --for member:insurer
 )
 @click.option("--correct", is_flag=True, help="Correct the samples whose time has another value.")
 @click.option("--reason", default="", metavar="TEXT", help="With --correct or --ask: why.")
-@click.option(
+@rare_option(
     "--one-by-one",
     is_flag=True,
     help="Send each sample in a transaction of its own, for rules of edition 1. Much slower.",

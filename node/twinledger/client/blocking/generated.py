@@ -2077,7 +2077,7 @@ class SyncAccessControl:
     def fleet_rules(
         self, model: str = "", *, owner: str = "", timeout_seconds: Seconds | None = None
     ) -> tuple[FleetRule, ...]:
-        """Returns the fleet rules of `owner`, by default your member.
+        """Returns the fleet rights of `owner`, by default your member.
 
         See `AccessControl.fleet_rules`.
         """

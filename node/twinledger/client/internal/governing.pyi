@@ -32,6 +32,8 @@ from twinledger.client.plans.consequences.rule_rights import needs_of as needs_o
 from twinledger.client.plans.consequences.rulebook import Standing as Standing
 from twinledger.client.plans.consequences.terms import coming_with as coming_with
 from twinledger.client.plans.consequences.terms import commitments as commitments
+from twinledger.client.plans.consequences.terms import mechanics as mechanics
+from twinledger.client.plans.consequences.terms import obligations as obligations
 from twinledger.client.plans.consequences.terms import sale_warning as sale_warning
 from twinledger.client.rules import acceptance as acceptance
 from twinledger.client.rules import read_rule_file as read_rule_file

@@ -137,7 +137,7 @@ delete_access_rule = delete_rule
 
 @checked
 def put_fleet_rule(model: str, rule: access_pb2.AccessRule) -> Operation:
-    """Adds an access rule for all twins of a model that the signer's member owns (protocol 2)."""
+    """Adds a right for all twins of a model that the signer's member owns (protocol 2)."""
     return Operation(put_fleet_rule=operation_pb2.PutFleetRule(model=model, rule=rule))
 
 

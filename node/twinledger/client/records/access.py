@@ -21,7 +21,7 @@ from twinledger.v1 import access_pb2, twin_service_pb2
 
 @frozen
 class TwinPolicy:
-    """A twin's own access rules and sign-offs, which apply in addition to the default rules.
+    """A twin's own rights and sign-offs, which apply in addition to the default rights.
 
     Attributes:
         owner: The member that owns the twin.

@@ -87,7 +87,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.BROKER_REFUSED: Entry(
         "The MQTT broker refuses the connector",
-        "Check the username, the password and the broker's access rules; for a broker without "
+        "Check the username, the password and the broker's access list; for a broker without "
         "MQTT 5, set broker.version. The connector tries a subscription again whenever it "
         "connects, and a message after a pause.",
         DENIED,
@@ -162,7 +162,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.PUBLISH_REFUSED: Entry(
         "The MQTT broker does not take a state or a command",
-        "Check the broker's log, its limit on the size of messages and its access rules, and run "
+        "Check the broker's log, its limit on the size of messages and its access list, and run "
         "the connector with --check. The message is tried again later, and the others go on.",
         DENIED,
     ),
@@ -186,7 +186,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.FILTER_SILENT: Entry(
         "No message has ever arrived for this subscription",
-        "If devices publish there, check the topic's spelling and the broker's access rules: a "
+        "If devices publish there, check the topic's spelling and the broker's access list: a "
         "broker may accept a subscription and withhold its messages.",
         STATE,
     ),
@@ -217,7 +217,7 @@ CONNECTORS: dict[Code, Entry] = {
     Code.KAFKA_REFUSED: Entry(
         "Kafka and the connector do not accept each other",
         "Check the username, the password, the mechanism and the certificates under [cluster], "
-        "and Kafka's access rules for the topics and the group.",
+        "and Kafka's access lists for the topics and the group.",
         DENIED,
     ),
     Code.MESSAGES_LOST: Entry(

@@ -1,4 +1,4 @@
-"""Errors about rules that act by themselves. Those about access rules are in ``twins``."""
+"""Errors about rules that act by themselves. Those about rights are in ``twins``."""
 
 from twinledger.ledger.catalogue.codes import Code
 from twinledger.ledger.catalogue.entry import INVALID, MISSING, STATE, Entry
@@ -98,7 +98,7 @@ RULES: dict[Code, Entry] = {
     ),
     Code.WRITES_NOT_GRANTED: Entry(
         "The rule writes without a grant, and the twin's owner has not agreed to that",
-        "Read the rule first: no revocation stops those writes. Then accept it with --grant-writes,"
+        "Read the rule first: no denial stops those writes. Then accept it with --grant-writes,"
         " or with grant_writes in the SDK and in REST. A transfer that it follows needs the field"
         " grants_writes, which the command line and the SDK set by themselves.",
         STATE,

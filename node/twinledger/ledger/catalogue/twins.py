@@ -59,7 +59,7 @@ TWINS: dict[Code, Entry] = {
         STATE,
     ),
     Code.GUARDED_PART: Entry(
-        "A map cannot be written whole where a sign-off or a revocation applies to a part of it",
+        "A map cannot be written whole where a sign-off or a denial applies to a part of it",
         "Set its entries one by one, such as limits/high. If it is stored whole, delete it first.",
         STATE,
     ),
@@ -96,7 +96,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.TOO_MUCH_REPLACED: Entry(
         "The transaction would replace or delete too many large values at once, or read too much of"
-        " large fleet rules, models, approvals or private series",
+        " large fleet rights, models, approvals or private series",
         "Spread its changes over several transactions. For a hand-over, take fewer parts at once.",
         STATE,
     ),
@@ -137,7 +137,7 @@ TWINS: dict[Code, Entry] = {
     Code.ACCESS_DENIED: Entry(
         "This is not allowed",
         f"Sign as a permitted identity. If it is about a twin, {Step.EXPLAIN_ACCESS} names the"
-        " deciding access rule.",
+        " deciding grant or denial.",
         DENIED,
     ),
     Code.SIGN_OFF_MISSING: Entry(
@@ -149,19 +149,19 @@ TWINS: dict[Code, Entry] = {
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(
-        "The path of the access rule or sign-off is not allowed",
+        "The path of the grant, denial or sign-off is not allowed",
         "Use an empty path for the whole twin, or reported, desired, relationship, telemetry,"
         " command or event and what follows it.",
         INVALID,
     ),
     Code.BAD_SUBJECT: Entry(
-        "The access rule does not say in a valid form whom it is for",
+        "The grant or denial does not say in a valid form whom it is for",
         "Use everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, identity:MEMBER/NAME,"
         " custodian or custodian:ROLE.",
         INVALID,
     ),
     Code.BAD_ACCESS_RULE: Entry(
-        "The access rule could never apply",
+        "The grant or denial could never apply",
         "Say whether it grants or revokes, and name at least one permission, each once, that can"
         " apply at the path.",
         INVALID,
@@ -173,14 +173,14 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.NO_SUCH_POLICY_ENTRY: Entry(
-        "There is no such access rule or sign-off",
-        "List the policy to see its rules; those that expired are dropped with its next change. To "
-        "drop a fleet rule, name its model with --model instead of a twin.",
+        "There is no such grant, denial or sign-off",
+        "List the policy to see its rights; those that expired are dropped with its next change. "
+        "To drop a fleet right, name its model with --model instead of a twin.",
         MISSING,
     ),
     Code.POLICY_TOO_LARGE: Entry(
-        "The twin's policy would have more access rules, or longer ones, than are allowed",
-        "Take rules out, or use one for a member, a role or a shorter path.",
+        "The twin's policy would have more rights, or longer ones, than are allowed",
+        "Drop some, or use one grant for a member, a role or a shorter path.",
         STATE,
     ),
     Code.BAD_MEMBER: Entry(

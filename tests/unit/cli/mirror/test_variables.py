@@ -13,7 +13,7 @@ from twinledger.node.configuration import Configuration
 
 def test_every_option_has_a_variable() -> None:
     without = {option.opts[0] for option in run.params if not option.envvar}
-    assert without == {"--devnet", "--profile"}  # `find_target` reads their variables
+    assert without == {"--explain", "--devnet", "--profile"}  # `find_target` reads the last two
 
 
 def test_variables_are_read_as_options_and_the_command_line_wins(monkeypatch) -> None:

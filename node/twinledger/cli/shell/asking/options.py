@@ -13,15 +13,17 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.examples import SharedOption
-from twinledger.cli.shell.options import Command
+from twinledger.cli.shell.options import Command, asking_option
 from twinledger.cli.shell.output import (
+    leave_to_explain,
     print_json,
+    print_notes,
     print_warnings,
     time_text,
     wants_json,
     warnings_json,
 )
-from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.shell.rendering import is_aside_of_sale, read_warnings
 from twinledger.client import AskedApproval, Ledger, Operation, Rejected, TransactionReceipt
 from twinledger.client.internal import writing
 from twinledger.client.internal.connection import session_of
@@ -39,31 +41,32 @@ else:
 
 _TERMS: Final = "twinledger.asking"
 _HINT_SECONDS: Final = 2.0
+_FOR_THE_BUYER: Final = ("APPROVAL_NEEDS_ADMIN", "RULE_LACKS_RIGHT")
 
 
 def ask_options(command: Command) -> Callable[..., Any]:
     """Adds `--ask` with its options. A `--reason` of the command's own serves for both."""
 
-    @click.option(
+    @asking_option(
         "--ask",
         is_flag=True,
         help="Change nothing yet: put this up for approval by those who must sign it too.",
     )
-    @click.option(
+    @asking_option(
         "--reason",
         "ask_reason",
         cls=SharedOption,
         metavar="TEXT",
         help="With --ask: why, for the approvers.",
     )
-    @click.option(
+    @asking_option(
         "--approver",
         "approvers",
         multiple=True,
         metavar="SUBJECT",
         help="With --ask: who must approve instead, such as member:recycler. Repeatable.",
     )
-    @click.option(
+    @asking_option(
         "--expires",
         default="7d",
         show_default=True,
@@ -128,8 +131,17 @@ async def ask(ledger: Ledger, changes: Sequence[Operation]) -> NoReturn:
     if not changes:
         raise _nothing_to_ask()
     ctx = click.get_current_context()
+    if all(each.HasField("transfer_twin") for each in changes):
+        leave_to_explain(is_aside_of_sale)
+        if not any(is_buyer(ledger, each.transfer_twin.new_owner) for each in changes):
+            leave_to_explain(lambda finding: finding.code in _FOR_THE_BUYER)
     _print_asked(await writing.Asker(writer_of(ledger), ctx.meta[_TERMS]).ask(changes))
     raise click.exceptions.Exit
+
+
+def is_buyer(ledger: Ledger, new_owner: str) -> bool:
+    """Returns whether the new owner itself signs. If it asks, it may see the sale only then."""
+    return ledger.identity is not None and ledger.identity.member == new_owner
 
 
 def _nothing_to_ask() -> LedgerError:
@@ -151,11 +163,9 @@ def _print_asked(asked: AskedApproval) -> None:
         rendering.print_preview(asked.preview, full=False)
         click.echo("\nNothing was asked or changed. This is one node's unproven answer.")
     else:
-        click.echo(
-            f"Nothing is changed yet. It can be approved until {time_text(asked.expires_at_us)}."
-        )
         show = next_command(Step.SHOW_APPROVAL, number=asked.number)
-        click.echo(f"To see who has answered: {show}")
+        click.echo(f"Nothing is changed yet. Answers: {show}")
+        print_notes(f"It can be approved until {time_text(asked.expires_at_us)}.")
     print_warnings(warnings)
 
 

@@ -8,6 +8,7 @@ from typing import Final
 import click
 from google.protobuf.message import Message
 
+from twinledger.cli.shell.output import print_notes
 from twinledger.cli.shell.rendering import LABEL_STAYS, print_differences
 from twinledger.client import ApprovalPreview, LedgerError, Operation
 from twinledger.client.internal.reading import possible_notices, without_notices
@@ -45,7 +46,7 @@ def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
         elif each.WhichOneof("kind") in _SUMMARIZED or _is_shortened(each):
             click.echo("      (these words leave details out, which its approvers see with --full)")
     if any(each.HasField("transfer_twin") for each in operations):
-        click.echo(f"  {LABEL_STAYS}")
+        print_notes(f"  {LABEL_STAYS}")
 
 
 def _is_shortened(message: Message) -> bool:
@@ -68,7 +69,7 @@ def _is_shortened(message: Message) -> bool:
     return False
 
 
-def print_preview(preview: ApprovalPreview, *, full: bool) -> None:
+def print_preview(preview: ApprovalPreview, *, full: bool, brief: bool = False) -> None:
     """Prints what executing an open approval would do now."""
     if preview.outdated:
         click.echo(f"\nIt is OUTDATED and cannot be executed: {preview.outdated}.")
@@ -83,7 +84,8 @@ def print_preview(preview: ApprovalPreview, *, full: bool) -> None:
         click.echo(f"\nIt would FAIL now ({fault}).")
     else:
         for twin_id, differences in simulation.differences.items():
-            if differences:
+            is_only_owner = [it.key for it in differences] == ["owner"]  # as its operation says
+            if differences and not (brief and is_only_owner):
                 click.echo(f"\nIt would change {printable(twin_name(twin_id))}:")
                 print_differences(differences, full=full)
         firings = without_notices(simulation.receipt)

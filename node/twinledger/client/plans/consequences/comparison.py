@@ -121,9 +121,8 @@ def ended_and_started(
                     f". That needs an admin or delegate of {harmless(' and of '.join(parties))}"
                 )
             end = f"The {change} ends the rule {rule_id} ({rule.WhichOneof('kind')})"
-            yield Finding(
-                "RULE_ENDS", f"{end} for {twin.id}: {reason}.", rule=rule_id, twin=twin.id
-            )
+            text = f"{end} for {twin.id}: {reason}."
+            yield Finding("RULE_ENDS", text, rule=rule_id, twin=twin.id, cause=change)
     for rule_id, rule in new.items():
         if rule_id not in old and not any(_replaces(each, rule) for each in old.values()):
             start = f"The {change} starts the rule {rule_id} ({rule.WhichOneof('kind')})"
@@ -163,7 +162,7 @@ def _of_fleet_rules(
         for owner, rule in (each for each in rules if each not in others):
             may = "may" if rule.effect is Effect.GRANT else "may not"
             part = f"at and below {rule.path}" if rule.path else "the whole twin"
-            text = f"The {cause} {verb} a fleet rule of {harmless(owner)} for {new.id}:"
+            text = f"The {cause} {verb} a fleet right of {harmless(owner)} for {new.id}:"
             text += f" {rule.subject.text} {may} {listing(to_json(rule.permissions))} {part}."
             yield Finding(code, text, twin=new.id, path=rule.path, subject=rule.subject.text)
 

@@ -171,7 +171,7 @@ class _Bound:
         alike = (it.permission for it in needs if (it.path, bool(it.relationship)) == part)
         words, to = to_json(reduce(or_, alike, right.permission)), f"member:{member}:operator"
         step = Step.GRANT_ACCESS.inline(twin=twin_id, subject=to, permission=words, path=right.path)
-        text += f" To grant it to that member's operators and rules: {step}"
+        text += f" To grant it: {step}"
         return finding(LACKS_RIGHT, text)
 
     def _is_false(self, is_running: bool) -> bool:

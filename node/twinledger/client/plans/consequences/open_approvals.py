@@ -40,7 +40,7 @@ class OpenApprovals(NamedTuple):
         if voided:
             named = f"approval{'s' * (len(voided) > 1)} {listing([*voided.values()])}"
             text = (
-                f"This voids the open {named}, because it changes the owner, model, access or rules"
+                f"This voids the open {named}, because it changes the owner, model, rights or rules"
                 " of their twins. Have them answered first, or they must be asked for again."
             )
             findings.append(Finding("APPROVAL_VOIDED", text, approval=" ".join(voided)))

@@ -50,10 +50,13 @@ def kept_series(twin_id: str, series: Sequence[str], buyer: str) -> Iterator[Fin
 
 def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
     """Yields a sentence for each thing that an owner may not expect of a member's rule."""
-    second = read_definition(definition).second
-    if second is None:
-        return
-    terms = second.terms
+    yield from obligations(definition, member)
+    yield from mechanics(definition)
+
+
+def obligations(definition: RuleDefinition, member: str) -> Iterator[str]:
+    """Yields the commitments that limit an owner's rights."""
+    terms = definition.second
     if terms.follows:
         yield (
             "It follows each twin to its new owner, whose admin or delegate must agree to it."
@@ -69,7 +72,14 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
             f" removes {' or '.join(dict.fromkeys([member, parties]))}."
         )
     yield from protection_sentences(definition)
-    if terms.binds:
+
+
+def mechanics(definition: RuleDefinition) -> Iterator[str]:
+    """Yields the commitments that say how the rule works."""
+    second = read_definition(definition).second
+    if second is None:
+        return
+    if second.terms.binds:
         yield (
             "It stays with a twin that is migrated. It raises an alarm on a migration, when it"
             " fails, and when a relationship that it uses is removed."
